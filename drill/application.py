@@ -36,6 +36,8 @@ balances = app.table("balances")
 journal = app.table("journal")
 patients = app.table("patients", [None, Patient, AllergicPatient][FIELDS])
 length = app.counter("length")
+tickets = app.sequence("tickets")
+drawn = app.table("drawn")
 entries = app.stream("entries", readable=True, until_acknowledged=True)
 notices = app.stream("notices", readable=True, until_acknowledged=True, bytes_max=1024)
 runs = app.table("runs")
@@ -55,6 +57,10 @@ for number in range(MIGRATIONS):
 
 
 def record(ctx: Context, verb: str, name: str) -> int:
+    ticket = str(tickets.next(ctx))
+    if drawn.get(ctx, ticket):
+        raise AssertionError(f"the sequence gave {ticket} twice")
+    drawn.put(ctx, ticket, True)
     position = length.add(ctx, 1)
     entry = [verb, name, time_ns() // 1_000_000]
     journal.put(ctx, f"{position:09}/{uuid4()}", entry)

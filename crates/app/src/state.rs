@@ -4,6 +4,7 @@
 //! - [`Table`]: entries by key, in order; entries are locked one by one, several in one call, or all at once;
 //! - [`Cell`]: a single value;
 //! - [`Counter`]: a number;
+//! - [`Sequence`]: numbers for new rows, with gaps;
 //! - [`Stream`]: events for clients and workers outside.
 //!
 //! ```
@@ -109,6 +110,7 @@ mod record;
 mod run;
 mod scan;
 mod section;
+mod sequence;
 mod stored;
 mod stream;
 mod stripes;
@@ -142,6 +144,7 @@ pub(crate) use migrator::Migrator;
 pub use migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
 pub(crate) use online::OnlineConversion;
 pub use section::{SECTION_CHUNKS_MAX, Section};
+pub use sequence::Sequence;
 pub use stored::entry_name;
 pub(crate) use stored::{Stored, shown};
 pub(crate) use stream::{Room, event_bytes, event_key};
@@ -221,6 +224,14 @@ impl State {
     /// If a container has this name already.
     pub fn counter(&mut self, name: &str) -> Counter {
         Counter::new(self.cell(name, || 0))
+    }
+
+    /// Adds a sequence, whose first number is 1.
+    ///
+    /// # Panics
+    /// If a container has this name already.
+    pub fn sequence(&mut self, name: &str) -> Sequence {
+        Sequence::new(self.counter(name))
     }
 
     /// For tests: flips a bit of a page in memory, as a memory error does. `draw` selects the bit. Returns

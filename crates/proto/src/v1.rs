@@ -197,6 +197,10 @@ pub struct Container {
     /// Only for a STREAM.
     #[prost(message, optional, tag = "4")]
     pub stream: ::core::option::Option<Stream>,
+    /// Makes a COUNTER a sequence, which takes only a `count` of 1. An atomic command does not keep it locked, and
+    /// its number stays used if the command has no other effect. A host before release 0.4.0 keeps a plain counter.
+    #[prost(bool, optional, tag = "5")]
+    pub has_gaps: ::core::option::Option<bool>,
 }
 /// Nested message and enum types in `Container`.
 pub mod container {
@@ -374,6 +378,10 @@ pub struct Step {
     /// replicas.
     #[prost(string, tag = "7")]
     pub failure_type: ::prost::alloc::string::String,
+    /// Whether the run wants `Result.earlier`. It sends no preview of such a Step. A host knows this field if it
+    /// names the rule `keep-fields`.
+    #[prost(bool, optional, tag = "8")]
+    pub wants_earlier: ::core::option::Option<bool>,
     /// Without an end, the host answers with a Turn. The end releases all locks.
     #[prost(oneof = "step::End", tags = "3, 4, 5, 6")]
     pub end: ::core::option::Option<step::End>,
@@ -552,6 +560,9 @@ pub struct Result {
     pub count: ::core::option::Option<u64>,
     #[prost(message, repeated, tag = "3")]
     pub timers: ::prost::alloc::vec::Vec<Timer>,
+    /// One for each operation of the Step before the last, if the Step wants them.
+    #[prost(message, repeated, tag = "4")]
+    pub earlier: ::prost::alloc::vec::Vec<Result>,
 }
 /// Generated client implementations.
 pub mod host_client {

@@ -217,11 +217,12 @@ async fn take_step(
     mut result: Option<v1::Result>,
     form: Form,
 ) -> Result<ControlFlow<Vec<u8>, Turn>, Broken> {
+    let (wants_earlier, mut earlier) = (step.wants_earlier(), Vec::new());
     for operation in step.operations {
-        result = Some(run.perform(operation).await?);
+        earlier.extend(result.replace(run.perform(operation).await?).filter(|_| wants_earlier));
     }
     match step.end {
-        None => Ok(Continue(Turn::Result(result.ok_or(Broken::Unknown)?))),
+        None => Ok(Continue(Turn::Result(v1::Result { earlier, ..result.ok_or(Broken::Unknown)? }))),
         Some(End::Reply(reply)) => Ok(Break(form.reply(reply))),
         Some(End::Result(value)) => {
             let stored = json::canonical(value.as_bytes(), JsonNumbers::Exact);

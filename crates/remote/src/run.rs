@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use smr_app::host::JsonNumbers;
-use smr_app::state::{Cell, KEY_BYTES_MAX, Many, State, Stream, Table, VALUE_BYTES_MAX, Whole};
+use smr_app::state::{Cell, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, VALUE_BYTES_MAX, Whole};
 use smr_app::text::{Words, write_word};
 use smr_app::{Context, Origin, Timer};
 use smr_commands::{Call, json};
@@ -24,6 +24,7 @@ type Bytes = Vec<u8>;
 pub(crate) enum Container {
     Entries(Entries),
     Counter(Cell<u64>),
+    Sequence(Sequence),
     Stream(Stream<str>),
 }
 
@@ -36,6 +37,9 @@ pub(crate) struct Entries {
 impl Container {
     pub(crate) fn new(declared: &v1::Container, state: &mut State) -> Container {
         let table = match declared.kind() {
+            Kind::Counter if declared.has_gaps() => {
+                return Container::Sequence(state.sequence(&declared.name));
+            }
             Kind::Counter => return Container::Counter(state.cell(&declared.name, || 0)),
             Kind::Stream => return Container::Stream(state.stream(&declared.name, stream_options(declared))),
             Kind::Table => state.table(&declared.name),
@@ -128,6 +132,9 @@ impl<'a> Run<'a> {
             (Operation::ListTimers(list), _) => result.timers = self.timers(list).await?,
             (Operation::Count(more), Some(Container::Counter(cell))) => {
                 result.count = count(cell, more).await;
+            }
+            (Operation::Count(1), Some(Container::Sequence(sequence))) => {
+                result.count = Some(sequence.next().await).filter(|next| *next <= COUNT_MAX);
             }
             (Operation::Append(value), Some(Container::Stream(stream))) => stream.append_json(event(&value)?),
             (operation, Some(Container::Entries(of))) => result.entries = self.access(of, operation).await?,

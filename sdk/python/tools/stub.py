@@ -9,6 +9,7 @@ from decimal import Decimal
 
 import atomic_stub
 import releases_stub
+import sequence_stub
 
 from smrcloud import Application, Cell, Context, OutOfRange, Refusal
 
@@ -317,6 +318,8 @@ def chosen(arguments: list[str]) -> Application:
             return typed_stub.app
         case ["releases"]:
             return releases_stub.version(arguments[-1])
+        case ["sequence"]:
+            return sequence_stub.app
         case [name]:
             return {"memory": with_own_memory(), "numbers": with_numbers(), "atomic": atomic_stub.app}[name]
     return app

@@ -7,6 +7,8 @@ import { type Codec, encodeDuration, encodeText } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import type { Entry, Lock } from "./lock.js";
 
+const AWAITED = new Uint8Array();
+
 export class Access<Value, Missing> {
   constructor(
     readonly container: number,
@@ -34,8 +36,14 @@ export class Access<Value, Missing> {
 
   async lock(ctx: Context, keys: readonly string[]): Promise<Grant> {
     const { container } = this;
-    const { entries } = await ctx.run.request({ container, lock: { keys: keys.map(encodeText) } });
-    return new Grant(ctx, container, new Map(keys.map((key, index) => [key, entries[index]?.value])));
+    const granted = ctx.run.request({ container, lock: { keys: keys.map(encodeText) } });
+    // Another branch of the handler may write a key before the values arrive.
+    const grant = new Grant(ctx, container, new Map(keys.map((key) => [key, AWAITED])));
+    const { entries } = await granted;
+    keys.forEach((key, index) => {
+      if (grant.values.get(key) === AWAITED) grant.values.set(key, entries[index]?.value);
+    });
+    return grant;
   }
 
   async lockEntry(ctx: Context, key: string): Promise<Entry<Value, Missing> & Lock> {
@@ -50,9 +58,9 @@ export class Access<Value, Missing> {
     const { container } = this;
     // The host refuses a second lock of a container, and a lock without keys.
     if (keys.length > 0 && !ctx.run.locked.has(container)) {
-      const grant = await this.lock(ctx, keys);
-      grant.unlock();
-      return grant.values;
+      const lock = { keys: keys.map(encodeText) };
+      const { entries } = await ctx.run.request({ container, lock }, { container, unlock: {} });
+      return new Map(keys.map((key, index) => [key, entries[index]?.value]));
     }
     const stored: Grant["values"] = new Map();
     for (const key of keys) {

@@ -1,7 +1,7 @@
 import { keepConsoleLocal } from "./agreed.js";
 import { commandJob, type CommandOptions, declareCommand, type TypedOptions } from "./command.js";
 import { Components } from "./components.js";
-import { Cell, Counter, Mutex, Stream } from "./containers.js";
+import { Cell, Counter, Mutex, Sequence, Stream } from "./containers.js";
 import { bytesCodec, checkInteger, checkText, type Codec, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import {
@@ -68,6 +68,11 @@ export class Application {
 
   counter(name: string): Counter {
     return new Counter(this.#declare({ name, kind: Kind.COUNTER, json: false }));
+  }
+
+  /** Declares numbers with gaps. They continue a counter that had this name. */
+  sequence(name: string): Sequence {
+    return new Sequence(this.#declare({ name, kind: Kind.COUNTER, json: false, hasGaps: true }));
   }
 
   mutex(name: string): Mutex {

@@ -56,6 +56,24 @@ export class Counter {
   }
 }
 
+/**
+ * Gives out the numbers from 1 on, each at most once. Unlike with a counter, commands do not wait for each
+ * other, and a number stays used if its command is refused, fails or starts again.
+ */
+export class Sequence {
+  readonly #counter: Counter;
+
+  /** @internal */
+  constructor(container: number) {
+    this.#counter = new Counter(container);
+  }
+
+  /** Draws a number. It counts as a write. */
+  next(ctx: Context): Promise<number> {
+    return this.#counter.add(ctx, 1);
+  }
+}
+
 /** Events for subscribers and workers outside the service. */
 export class Stream<Value> {
   readonly #container: number;

@@ -8,7 +8,7 @@ export {
   type StreamOptions,
 } from "./application.js";
 export type { CommandOptions, TypedOptions } from "./command.js";
-export type { Cell, Counter, Mutex, Stream } from "./containers.js";
+export type { Cell, Counter, Mutex, Sequence, Stream } from "./containers.js";
 export type { Context, Timer, TimerRange } from "./context.js";
 export { Aborted, LossyWrite, MisuseError, OutOfRange, Refusal } from "./errors.js";
 export type { AnyResult, Arguments, Handler, Memory, Reply } from "./handler.js";

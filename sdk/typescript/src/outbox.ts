@@ -7,7 +7,10 @@ export const MAX_MESSAGE_BYTES = 2 ** 30;
 export class Outbox {
   readonly #write: (message: Buffer) => void;
   readonly #maxBytes: number;
-  #filling: { parts: Uint8Array[]; bytes: number } | undefined;
+  #parts: Uint8Array[] = [];
+  #bytes = 0;
+  /** Undefined unless a message is due. */
+  #senders: (() => void)[] | undefined;
 
   constructor(write: (message: Buffer) => void, maxBytes = MAX_MESSAGE_BYTES) {
     this.#write = write;
@@ -22,17 +25,33 @@ export class Outbox {
         `a message to the host has at most ${this.#maxBytes} bytes, not ${encoded.length}`,
       );
     }
-    if (!this.#filling || this.#filling.bytes + encoded.length > this.#maxBytes) {
-      const { parts } = (this.#filling = { parts: [], bytes: 0 });
-      // The connection must not inherit the clock of the run that sends first.
-      local(() =>
-        setImmediate(() => {
-          this.#filling = undefined;
-          this.#write(Buffer.concat(parts));
-        }),
-      );
-    }
-    this.#filling.parts.push(encoded);
-    this.#filling.bytes += encoded.length;
+    if (this.#bytes + encoded.length > this.#maxBytes) this.#flush();
+    this.#parts.push(encoded);
+    this.#bytes += encoded.length;
+    this.#schedule();
+  }
+
+  /** Calls `sender` when all ready promise callbacks have run, in time for the next message. */
+  sendLater(sender: () => void): void {
+    this.#schedule().push(sender);
+  }
+
+  #schedule(): (() => void)[] {
+    if (this.#senders) return this.#senders;
+    // The connection must not inherit the clock of the run that sends first.
+    local(() =>
+      setImmediate(() => {
+        this.#senders?.forEach((sender) => sender());
+        this.#senders = undefined;
+        this.#flush();
+      }),
+    );
+    return (this.#senders = []);
+  }
+
+  #flush(): void {
+    if (this.#parts.length > 0) this.#write(Buffer.concat(this.#parts));
+    this.#parts = [];
+    this.#bytes = 0;
   }
 }

@@ -1,19 +1,20 @@
 // One execution of a command, which takes turns with the host.
 //
-//   running --request--> asking --Result--> running --handler ends--> ended
-//                        asking --Abort---> aborted
+//   running --requests--> asking --Result--> running --handler ends--> ended
+//                         asking --Abort---> aborted
 //
-// A handler that continues while its run is asking (Promise.all, a forgotten await) fails its command, even
-// if it catches the error. This is the same on every replica: a request leaves the process only after all
-// ready promise callbacks have run, so its Result can never overtake them.
+// A step leaves once all ready promise callbacks have run. So the requests of a Promise.all share it, in an
+// order that is the same on every replica. A handler that returns before a Result, or continues while its run
+// is asking, fails its command, even if it catches the error. A legacy release allows one request at a time.
 
 import { inspect } from "node:util";
 
 import { encodeReply, typeName } from "./encoding.js";
 import { Aborted, LossyWrite, MisuseError, Refusal } from "./errors.js";
-import type { Operation, Result } from "./generated/smrcloud/v1/application.js";
+import type { Operation, Result, Step } from "./generated/smrcloud/v1/application.js";
 import type { End } from "./handler.js";
 import type { Outbox } from "./outbox.js";
+import { IS_LEGACY_RELEASE } from "./rules.js";
 
 export class Run {
   /** The values of the locked keys, by container and key. */
@@ -23,7 +24,11 @@ export class Run {
   readonly #onOver: () => void;
   #operations: Operation[] = [];
   #state: State = { is: "running" };
+  /** Those of this step. */
+  #requests: Request[] = [];
   #results = 0;
+  /** Whether the handler has continued beside a request. */
+  #hasBranches = false;
 
   constructor(id: bigint, outbox: Outbox, onOver: () => void) {
     this.#id = id;
@@ -37,13 +42,16 @@ export class Run {
 
   /** The number of the handler's current turn, or undefined if it is not its turn. */
   get turn(): number | undefined {
-    return this.#state.is === "running" ? this.#results : undefined;
+    return this.#state.is === "running" && this.#requests.length === 0 ? this.#results : undefined;
   }
 
   /** Runs the handler and sends its outcome. Never rejects. */
   async execute(handler: () => unknown, endOf: (value: unknown) => End): Promise<void> {
     try {
-      this.#end(endOf(await handler()));
+      const end = endOf(await handler());
+      // A branch that was not awaited may be about to write.
+      if (this.#hasBranches) this.#outbox.sendLater(() => this.#succeed(end));
+      else this.#succeed(end);
     } catch (error) {
       if (this.#mayAct()) this.#endByError(error);
     }
@@ -52,15 +60,19 @@ export class Run {
   /** Adds an operation without a Result to the next step. */
   collect(operation: Operation): void {
     this.checkTurn();
+    this.#hasBranches ||= this.#requests.length > 0;
     this.#operations.push(operation);
   }
 
-  /** Ends the step with an operation that has a Result. */
-  request(operation: Operation): Promise<Result> {
+  /** Adds an operation that has a Result. No other branch of the handler comes between it and `next`. */
+  request(operation: Operation, next?: Operation): Promise<Result> {
     this.collect(operation);
+    const index = this.#operations.length - 1;
+    if (next) this.#operations.push(next);
     return new Promise((resolve, reject) => {
-      if (this.#send({})) this.#state = { is: "asking", resolve, reject };
-      else reject(new Aborted());
+      this.#requests.push({ index, resolve, reject });
+      if (IS_LEGACY_RELEASE) this.#ask();
+      else if (this.#requests.length === 1) this.#outbox.sendLater(() => this.#ask());
     });
   }
 
@@ -90,16 +102,30 @@ export class Run {
     this.#state = { is: "running" };
     this.#results++;
     if (state.overlap) {
+      this.#operations = [];
       this.#endByError(state.overlap);
-      state.reject(new Aborted());
     } else {
-      state.resolve(result);
+      for (const { index, resolve } of this.#requests.splice(0)) resolve(result.earlier[index] ?? result);
     }
   }
 
   abort(): void {
-    if (this.#state.is === "asking") this.#state.reject(new Aborted());
     this.#close("aborted");
+  }
+
+  /** Sends the operations up to the last request. */
+  #ask(): void {
+    const last = this.#requests.at(-1);
+    if (!last) return;
+    const wantsEarlier = this.#requests.length > 1 || undefined;
+    if (this.#send(last.index + 1, { wantsEarlier })) this.#state = { is: "asking" };
+  }
+
+  #succeed(end: End): void {
+    if (!this.#mayAct()) return;
+    const [forgotten] = this.#requests;
+    if (forgotten) this.#operations.length = forgotten.index + 1;
+    this.#end(forgotten ? failureOf(overlap()) : end);
   }
 
   #mayAct(): boolean {
@@ -113,16 +139,14 @@ export class Run {
   }
 
   #end(end: End): void {
-    if (this.#mayAct() && this.#send(end)) this.#close("ended");
+    if (this.#send(this.#operations.length, end)) this.#close("ended");
   }
 
   /** Returns false if the step does not fit into a message. The command has failed then. */
-  #send(end: End): boolean {
+  #send(count: number, fields: Partial<Step>): boolean {
     try {
-      this.#outbox.send({
-        steps: [{ run: this.#id, operations: this.#operations, failureType: "", ...end }],
-      });
-      this.#operations = [];
+      const operations = this.#operations.splice(0, count);
+      this.#outbox.send({ steps: [{ run: this.#id, operations, failureType: "", ...fields }] });
       return true;
     } catch (error) {
       this.#outbox.send({ steps: [{ run: this.#id, operations: [], ...failureOf(error) }] });
@@ -133,6 +157,7 @@ export class Run {
 
   #close(is: "aborted" | "ended"): void {
     this.#state = { is };
+    for (const { reject } of this.#requests.splice(0)) reject(new Aborted());
     this.#onOver();
   }
 }
@@ -147,17 +172,26 @@ function failureOf(error: unknown): { failure: string; failureType: string } {
 
 type State = { is: "running" | "aborted" | "ended" } | Asking;
 
+interface Request {
+  /** Of its operation in the step. */
+  index: number;
+  resolve: (result: Result) => void;
+  reject: (error: Error) => void;
+}
+
 interface Asking {
   is: "asking";
-  resolve(result: Result): void;
-  reject(error: Error): void;
   /** Set if the handler continued meanwhile. The failure has to wait for the run's next turn. */
   overlap?: MisuseError;
 }
 
 function noteOverlap(asking: Asking): MisuseError {
-  return (asking.overlap ??= new MisuseError(
-    "the command continued before its last request was answered: await each request before the next call, " +
-      "write `return await` under a lock, and use lockEach in place of Promise.all",
-  ));
+  return (asking.overlap ??= overlap());
+}
+
+function overlap(): MisuseError {
+  const advice = IS_LEGACY_RELEASE
+    ? "await each request before the next call, write `return await` under a lock, and use lockEach in place of Promise.all"
+    : "await each request, and await no timer or other I/O beside one";
+  return new MisuseError(`the command continued before its last request was answered: ${advice}`);
 }

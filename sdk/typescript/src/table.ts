@@ -66,8 +66,9 @@ export class Table<Value> {
   /** Locks the whole table. `get`, `put`, `delete` and `scan` work under this lock. */
   async lockAll(ctx: Context): Promise<Lock> {
     const { container } = this.#access;
-    await ctx.run.request({ container, lockAll: {} });
-    return new Grant(ctx, container);
+    const [granted, grant] = [ctx.run.request({ container, lockAll: {} }), new Grant(ctx, container)];
+    await granted;
+    return grant;
   }
 }
 

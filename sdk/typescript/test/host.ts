@@ -93,5 +93,5 @@ export async function startHost(program = CARELESS, variables: Record<string, st
 }
 
 export function emptyResult(run: bigint): Turn {
-  return { run, result: { entries: [{ key: new Uint8Array() }], timers: [] } };
+  return { run, result: { entries: [{ key: new Uint8Array() }], timers: [], earlier: [] } };
 }

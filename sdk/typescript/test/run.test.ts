@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 
-import { emptyResult, startHost } from "./host.js";
+import { CARELESS, emptyResult, startHost } from "./host.js";
 
 const host = await startHost();
 after(() => host[Symbol.asyncDispose]());
@@ -30,6 +30,12 @@ for (const [verb, failure, operations] of MISTAKES) {
     assert.equal((await host.play("get")).reply, "null");
   });
 }
+
+test("in a current release, the requests of Promise.all share a step", async () => {
+  await using current = await startHost(CARELESS, { SMRCLOUD_RULES: "keep-fields" });
+  const [step] = await current.exchange(current.start(1n, "all"));
+  assert.deepEqual([step?.operations.length, step?.wantsEarlier], [2, true]);
+});
 
 test("a context is refused after its command", async () => {
   assert.equal((await host.play("keep")).reply, "ok");

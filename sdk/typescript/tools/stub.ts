@@ -5,6 +5,7 @@ import { setTimeout } from "node:timers/promises";
 import { Application, type Context, type Entry, ExactNumber, OutOfRange, Refusal } from "smrcloud";
 
 import { atomicApp } from "./atomic-stub.js";
+import { sequenceApp } from "./sequence-stub.js";
 
 const NONE = "(none)";
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
@@ -27,6 +28,7 @@ await (await chosen(process.argv.slice(2))).run();
 async function chosen([variant, ...further]: string[]): Promise<Application> {
   if (variant === "typed") return (await import("./typed-stub.js")).typedApp;
   if (variant === "releases") return (await import("./releases-stub.js")).version(further.at(-1) ?? "1");
+  if (variant === "sequence") return sequenceApp;
   return variant === "atomic" ? atomicApp : app;
 }
 

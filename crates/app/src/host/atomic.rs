@@ -24,13 +24,14 @@ use super::Correction;
 use super::activity::{Activity, watched};
 use super::streams::{Admitted, NoRoom, page_room};
 use crate::application::{Application, Committed, Context, Unavailable, declared};
+use crate::behaviour::Behaviour;
 use crate::state::{Effects, Further, Interrupt, State, TimerState, Transaction, lock_key};
 use crate::timers::Timers;
 
 /// What the commands of an atomic application share.
 #[derive(Debug)]
 pub(super) struct Atomic {
-    pub(super) commits: Mutex<()>,
+    pub(super) commits: Arc<Mutex<()>>,
     /// The conditions of keys at which a command has waited. They change only under the lock of commits.
     conditions: std::sync::Mutex<BTreeMap<Vec<u8>, Arc<Condvar>>>,
     timers: Arc<Timers>,
@@ -68,7 +69,8 @@ impl Refusal {
 
 impl Atomic {
     pub(super) fn new(timers: Arc<Timers>, reply_bytes_max: u32) -> Atomic {
-        Atomic { commits: Mutex::new(()), conditions: std::sync::Mutex::default(), timers, reply_bytes_max }
+        let commits = Arc::new(Mutex::new(()));
+        Atomic { commits, conditions: std::sync::Mutex::default(), timers, reply_bytes_max }
     }
 
     /// Executes the command of `activity`, and returns its reply. The future is boxed, so that the tasks of
@@ -87,7 +89,9 @@ impl Atomic {
                 Access::Write
             };
             let run = declared::execute(application, context, command);
-            Some((access, Transaction::attempt(access, context.now(), run).await))
+            let may_draw = access == Access::Write && context.behaviour() >= Behaviour::V0_4_0;
+            let commits = may_draw.then(|| Arc::clone(&self.commits));
+            Some((access, Transaction::attempt(access, context.now(), commits, run).await))
         };
         // A client's command was checked before it began. A timer may need no room without declaring so.
         let needs_room = move |reply: &[u8], effects: &Effects| {

@@ -94,7 +94,7 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
     }
     let SlotRules { timers: rules, supervision, .. } = &*rules;
     let is_kept = behaviour >= Behaviour::V0_4_0;
-    let commits = atomic.as_ref().filter(|_| is_kept).map(|atomic| &atomic.commits);
+    let commits = atomic.as_ref().filter(|_| is_kept).map(|atomic| &*atomic.commits);
     if let (Some(by_ms), Some(commits), Some(state)) = (rules.set_back_ms(), commits, application.state()) {
         let _commits = commits.lock().await;
         state.set_leases_back(by_ms);

@@ -254,7 +254,7 @@ async fn convert(converter: Converter, batch: Batch, is_atomic: bool) -> Convert
     if !is_atomic {
         return converter(batch).await;
     }
-    let attempt = Transaction::attempt(Access::Write, Timestamp(0), converter(batch)).await;
+    let attempt = Transaction::attempt(Access::Write, Timestamp(0), None, converter(batch)).await;
     let waits = |_| Unconverted::new(None, "it waited on a condition".to_owned());
     let (converted, mut effects) = attempt.map_err(waits)?;
     if !effects.events.is_empty() {

@@ -116,6 +116,10 @@ impl Counter {
         Counter(cell)
     }
 
+    pub(super) fn table(&self) -> &Table<(), u64> {
+        &self.0.table
+    }
+
     /// Adds `more` and returns the new number. Returns `None` and changes nothing if the result would exceed
     /// `u64::MAX`.
     pub async fn add(&self, more: u64) -> Option<u64> {

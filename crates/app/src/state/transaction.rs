@@ -47,6 +47,8 @@ pub(crate) struct Transaction {
     access: Access,
     now: Timestamp,
     snapshot: Option<Arc<Stored>>,
+    /// The lock under which it draws from sequences. Without it, they behave as counters.
+    pub(super) commits: Option<Arc<smr_uds::Mutex<()>>>,
     /// Only the task of the command uses it.
     progress: Mutex<Progress>,
 }
@@ -140,10 +142,11 @@ impl Transaction {
     pub(crate) fn attempt<T>(
         access: Access,
         now: Timestamp,
+        commits: Option<Arc<smr_uds::Mutex<()>>>,
         command: impl Future<Output = T>,
     ) -> impl Future<Output = Result<(T, Effects), Interrupt>> {
         Transaction::run(
-            Arc::new(Transaction { access, now, snapshot: None, progress: Mutex::default() }),
+            Arc::new(Transaction { access, now, snapshot: None, commits, progress: Mutex::default() }),
             command,
         )
     }
@@ -154,8 +157,8 @@ impl Transaction {
         now: Timestamp,
         command: impl Future<Output = T>,
     ) -> impl Future<Output = Result<(T, Effects), Interrupt>> {
-        let (access, snapshot) = (Access::Read, Some(snapshot));
-        Transaction::run(Arc::new(Transaction { access, now, snapshot, progress: Mutex::default() }), command)
+        let (access, snapshot, progress) = (Access::Read, Some(snapshot), Mutex::default());
+        Transaction::run(Arc::new(Transaction { access, now, snapshot, commits: None, progress }), command)
     }
 
     async fn run<T>(

@@ -868,6 +868,7 @@ type Container struct {
 	Kind          Container_Kind         `protobuf:"varint,2,opt,name=kind,proto3,enum=smrcloud.v1.Container_Kind" json:"kind,omitempty"`
 	Json          bool                   `protobuf:"varint,3,opt,name=json,proto3" json:"json,omitempty"`
 	Stream        *Stream                `protobuf:"bytes,4,opt,name=stream,proto3" json:"stream,omitempty"`
+	HasGaps       *bool                  `protobuf:"varint,5,opt,name=has_gaps,json=hasGaps,proto3,oneof" json:"has_gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,6 +929,13 @@ func (x *Container) GetStream() *Stream {
 		return x.Stream
 	}
 	return nil
+}
+
+func (x *Container) GetHasGaps() bool {
+	if x != nil && x.HasGaps != nil {
+		return *x.HasGaps
+	}
+	return false
 }
 
 type Stream struct {
@@ -1406,6 +1414,7 @@ type Step struct {
 	//	*Step_Converted
 	End           isStep_End `protobuf_oneof:"end"`
 	FailureType   string     `protobuf:"bytes,7,opt,name=failure_type,json=failureType,proto3" json:"failure_type,omitempty"`
+	WantsEarlier  *bool      `protobuf:"varint,8,opt,name=wants_earlier,json=wantsEarlier,proto3,oneof" json:"wants_earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1502,6 +1511,13 @@ func (x *Step) GetFailureType() string {
 		return x.FailureType
 	}
 	return ""
+}
+
+func (x *Step) GetWantsEarlier() bool {
+	if x != nil && x.WantsEarlier != nil {
+		return *x.WantsEarlier
+	}
+	return false
 }
 
 type isStep_End interface {
@@ -2319,6 +2335,7 @@ type Result struct {
 	Entries       []*Entry               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	Count         *uint64                `protobuf:"varint,2,opt,name=count,proto3,oneof" json:"count,omitempty"`
 	Timers        []*Timer               `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"`
+	Earlier       []*Result              `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2370,6 +2387,13 @@ func (x *Result) GetCount() uint64 {
 func (x *Result) GetTimers() []*Timer {
 	if x != nil {
 		return x.Timers
+	}
+	return nil
+}
+
+func (x *Result) GetEarlier() []*Result {
+	if x != nil {
+		return x.Earlier
 	}
 	return nil
 }
@@ -2446,19 +2470,21 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\tcontainer\x18\x01 \x01(\tR\tcontainer\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\bR\x04json\x12\x1f\n" +
 	"\vhas_reverse\x18\x03 \x01(\bR\n" +
-	"hasReverse\"\xd2\x01\n" +
+	"hasReverse\"\xff\x01\n" +
 	"\tContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.smrcloud.v1.Container.KindR\x04kind\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\bR\x04json\x12+\n" +
-	"\x06stream\x18\x04 \x01(\v2\x13.smrcloud.v1.StreamR\x06stream\"?\n" +
+	"\x06stream\x18\x04 \x01(\v2\x13.smrcloud.v1.StreamR\x06stream\x12\x1e\n" +
+	"\bhas_gaps\x18\x05 \x01(\bH\x00R\ahasGaps\x88\x01\x01\"?\n" +
 	"\x04Kind\x12\t\n" +
 	"\x05TABLE\x10\x00\x12\b\n" +
 	"\x04CELL\x10\x01\x12\v\n" +
 	"\aCOUNTER\x10\x02\x12\t\n" +
 	"\x05MUTEX\x10\x03\x12\n" +
 	"\n" +
-	"\x06STREAM\x10\x04\"\x83\x01\n" +
+	"\x06STREAM\x10\x04B\v\n" +
+	"\t_has_gaps\"\x83\x01\n" +
 	"\x06Stream\x12\x1a\n" +
 	"\breadable\x18\x01 \x01(\bR\breadable\x12-\n" +
 	"\x12until_acknowledged\x18\x02 \x01(\bR\x11untilAcknowledged\x12 \n" +
@@ -2494,7 +2520,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x06Sample\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12,\n" +
 	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12#\n" +
-	"\rencodes_again\x18\x03 \x01(\bR\fencodesAgain\"\x80\x02\n" +
+	"\rencodes_again\x18\x03 \x01(\bR\fencodesAgain\"\xbc\x02\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x126\n" +
 	"\n" +
@@ -2504,8 +2530,10 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\tH\x00R\afailure\x12\x18\n" +
 	"\x06result\x18\x05 \x01(\tH\x00R\x06result\x126\n" +
 	"\tconverted\x18\x06 \x01(\v2\x16.smrcloud.v1.ConvertedH\x00R\tconverted\x12!\n" +
-	"\ffailure_type\x18\a \x01(\tR\vfailureTypeB\x05\n" +
-	"\x03end\"9\n" +
+	"\ffailure_type\x18\a \x01(\tR\vfailureType\x12(\n" +
+	"\rwants_earlier\x18\b \x01(\bH\x01R\fwantsEarlier\x88\x01\x01B\x05\n" +
+	"\x03endB\x10\n" +
+	"\x0e_wants_earlier\"9\n" +
 	"\tConverted\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\x97\x05\n" +
 	"\tOperation\x12\x1c\n" +
@@ -2563,11 +2591,12 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05Timer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x15\n" +
 	"\x06due_ms\x18\x02 \x01(\x04R\x05dueMs\x12\x14\n" +
-	"\x05words\x18\x03 \x03(\tR\x05words\"\x87\x01\n" +
+	"\x05words\x18\x03 \x03(\tR\x05words\"\xb6\x01\n" +
 	"\x06Result\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12\x19\n" +
 	"\x05count\x18\x02 \x01(\x04H\x00R\x05count\x88\x01\x01\x12*\n" +
-	"\x06timers\x18\x03 \x03(\v2\x12.smrcloud.v1.TimerR\x06timersB\b\n" +
+	"\x06timers\x18\x03 \x03(\v2\x12.smrcloud.v1.TimerR\x06timers\x12-\n" +
+	"\aearlier\x18\x04 \x03(\v2\x13.smrcloud.v1.ResultR\aearlierB\b\n" +
 	"\x06_count2I\n" +
 	"\x04Host\x12A\n" +
 	"\x06Attach\x12\x1c.smrcloud.v1.FromApplication\x1a\x15.smrcloud.v1.FromHost(\x010\x01BF\n" +
@@ -2658,13 +2687,14 @@ var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	26, // 35: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
 	21, // 36: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
 	27, // 37: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
-	1,  // 38: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	2,  // 39: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	39, // [39:40] is the sub-list for method output_type
-	38, // [38:39] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	28, // 38: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
+	1,  // 39: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	2,  // 40: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	40, // [40:41] is the sub-list for method output_type
+	39, // [39:40] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -2686,6 +2716,7 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Migration_Rename)(nil),
 		(*Migration_Convert)(nil),
 	}
+	file_smrcloud_v1_application_proto_msgTypes[10].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{
 		(*Turn_Start)(nil),

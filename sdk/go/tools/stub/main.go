@@ -14,6 +14,8 @@ func main() {
 	app := smrcloud.New("stub")
 	if slices.Contains(os.Args[1:], "atomic") {
 		app = newAtomic()
+	} else if slices.Contains(os.Args[1:], "sequence") {
+		app = newSequence()
 	} else if slices.Contains(os.Args[1:], "typed") {
 		app = newTyped()
 	} else if slices.Contains(os.Args[1:], "releases") {

@@ -2,7 +2,7 @@
 
 from ._agreed import local
 from ._application import Application
-from ._containers import Cell, Counter, Mutex, Stream, Table
+from ._containers import Cell, Counter, Mutex, Sequence, Stream, Table
 from ._context import Context, Timer
 from ._errors import InvalidProof, LossyWrite, OutOfRange, Refusal
 from ._locks import Entry, Guard
@@ -20,6 +20,7 @@ __all__ = [
     "Mutex",
     "OutOfRange",
     "Refusal",
+    "Sequence",
     "Stream",
     "Table",
     "Timer",

@@ -8,7 +8,7 @@ from typing import Any, TypeVar, overload
 
 from ._codec import BYTES, Codec, checked, json_codec, without_none
 from ._commands import Command, declare_types
-from ._containers import Cell, Counter, Mutex, Stream, Table
+from ._containers import Cell, Counter, Mutex, Sequence, Stream, Table
 from ._context import Context
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers, Memory, Reply
@@ -123,6 +123,11 @@ class Application:
     def counter(self, name: str) -> Counter:
         """A number that commands change without a lock."""
         return Counter(self._declare(pb.Container(name=name, kind=pb.Container.COUNTER)), name)
+
+    def sequence(self, name: str) -> Sequence:
+        """Declares numbers with gaps. They continue a counter that had this name."""
+        declared = pb.Container(name=name, kind=pb.Container.COUNTER, has_gaps=True)
+        return Sequence(self._declare(declared), name)
 
     def mutex(self, name: str) -> Mutex:
         """A lock that all replicas grant in the same order."""

@@ -155,6 +155,21 @@ class Counter:
         return self.add(ctx, 0)
 
 
+class Sequence:
+    """Gives out the numbers from 1 on, each at most once. Made by `Application.sequence`.
+
+    Unlike with a counter, commands do not wait for each other, and a number stays used if its command is
+    refused, fails or starts again.
+    """
+
+    def __init__(self, index: int, name: str) -> None:
+        self._counter = Counter(index, name)
+
+    def next(self, ctx: Context) -> int:
+        """Draws a number. It counts as a write."""
+        return self._counter.add(ctx, 1)
+
+
 class Stream(Generic[T]):
     """Events for subscribers and workers outside the service. Made by `Application.stream`."""
 

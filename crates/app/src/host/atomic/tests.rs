@@ -14,7 +14,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 use crate::host::tests::latest;
 use crate::host::timers::TIMERS_MAX;
 use crate::host::{Measured, Meter, SlotRules};
-use crate::state::{Chunk, Counter, Section, State, Table, VALUE_BYTES_MAX};
+use crate::state::{Chunk, Counter, Section, Sequence, State, Table, VALUE_BYTES_MAX};
 use crate::{
     AnyHost, Application, CommandFault, CommandOutcome, Context, Correction, Deadlines, Host, HostCommand,
     HostConfig, HostEvent, Place, Rulings, SlotWork, Strategy,
@@ -26,6 +26,7 @@ struct Scripts {
     numbers: Table<u64, u64>,
     texts: Table<u64, String>,
     turns: Counter,
+    ids: Sequence,
     attempts: AtomicU64,
 }
 
@@ -33,7 +34,8 @@ impl Scripts {
     fn new() -> Scripts {
         let mut state = State::new();
         let (numbers, texts) = (state.table_in_stripes("numbers", 2), state.table_in_stripes("texts", 1));
-        Scripts { numbers, texts, turns: state.counter("turns"), state, attempts: AtomicU64::new(0) }
+        let (turns, ids) = (state.counter("turns"), state.sequence("ids"));
+        Scripts { numbers, texts, turns, ids, state, attempts: AtomicU64::new(0) }
     }
 
     async fn perform(&self, ctx: &Context, words: &[&str]) -> Result<String, &'static str> {
@@ -76,6 +78,7 @@ impl Scripts {
             }
             "text" => self.texts.insert(&number(1), &"x".repeat(words[2].parse().unwrap())).await,
             "turn" => return Ok(self.turns.add(1).await.unwrap().to_string()),
+            "draw" => return Ok(self.ids.next().await.to_string()),
             "await" => drop(table.lock(&number(1)).await.wait_while(Option::is_none).await),
             "until" => {
                 let entry = table.lock(&number(1)).await;
@@ -274,6 +277,7 @@ fn replicas_with_other_timings_and_restores_have_equal_replies_and_checkpoints()
             commands.insert(9, format!("add 2 1; put {other} 1; notify {other}; add 1 1; turn"));
             commands.insert(13, "spawn add 4 1, add 3 1; add 3 1; after add 5 1, random; add 4 1".to_owned());
             commands.splice(3..3, ["read 1; read 2", "list 0 5; read 7", "read 2; read 1"].map(String::from));
+            commands.iter_mut().skip(1).step_by(5).for_each(|command| command.insert_str(0, "draw;"));
             // These share no lock, but their order decides where pages are split.
             commands.extend((0..12).map(|key| format!("text {} {}", 1000 + 8 * key + slot, 300 + 150 * key)));
             let [first, second, third] = benches.each_mut().map(|bench| bench.slot(&commands));
@@ -330,6 +334,24 @@ fn a_command_that_is_declared_to_only_read_cannot_write() {
     let mut bench = side_by_side();
     assert!(bench.slot(&["read 1; put 1 1"])[0].starts_with("error: the command is declared to only read"));
     assert_eq!(bench.slot(&["size"]), ["0"]);
+}
+
+#[test]
+fn a_sequence_causes_no_deadlock_and_gives_no_number_twice() {
+    let mut bench = side_by_side();
+    assert_eq!(bench.slot(&["draw; add 1 1", "add 1 1; draw"]), ["1", "2"]);
+    assert_eq!(bench.attempts(), 2);
+    assert_eq!(bench.slot(&["draw; refuse"]), ["error: refused"]);
+    assert!(bench.slot(&["read 1; draw"])[0].contains("declared to only read"));
+    let mut restored = side_by_side();
+    restored.restore(bench.slot, bench.checkpoint());
+    assert_eq!(restored.slot(&["draw; draw"]), ["4 5"]);
+}
+
+#[test]
+fn under_the_rules_of_0_3_0_a_sequence_is_a_counter() {
+    let mut bench = Bench { rules: SlotRules::of(crate::Behaviour::V0_3_0), ..side_by_side() };
+    assert_eq!(bench.slot(&["draw; refuse", "draw"]), ["error: refused", "1"]);
 }
 
 #[test]

@@ -134,7 +134,7 @@ class Convert(_message.Message):
     def __init__(self, container: _Optional[str] = ..., json: _Optional[bool] = ..., has_reverse: _Optional[bool] = ...) -> None: ...
 
 class Container(_message.Message):
-    __slots__ = ("name", "kind", "json", "stream")
+    __slots__ = ("name", "kind", "json", "stream", "has_gaps")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         TABLE: _ClassVar[Container.Kind]
@@ -151,11 +151,13 @@ class Container(_message.Message):
     KIND_FIELD_NUMBER: _ClassVar[int]
     JSON_FIELD_NUMBER: _ClassVar[int]
     STREAM_FIELD_NUMBER: _ClassVar[int]
+    HAS_GAPS_FIELD_NUMBER: _ClassVar[int]
     name: str
     kind: Container.Kind
     json: bool
     stream: Stream
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ...) -> None: ...
+    has_gaps: bool
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ..., has_gaps: _Optional[bool] = ...) -> None: ...
 
 class Stream(_message.Message):
     __slots__ = ("readable", "until_acknowledged", "bytes_max")
@@ -228,7 +230,7 @@ class Sample(_message.Message):
     def __init__(self, container: _Optional[int] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., encodes_again: _Optional[bool] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "failure_type")
+    __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "failure_type", "wants_earlier")
     RUN_FIELD_NUMBER: _ClassVar[int]
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     REPLY_FIELD_NUMBER: _ClassVar[int]
@@ -236,6 +238,7 @@ class Step(_message.Message):
     RESULT_FIELD_NUMBER: _ClassVar[int]
     CONVERTED_FIELD_NUMBER: _ClassVar[int]
     FAILURE_TYPE_FIELD_NUMBER: _ClassVar[int]
+    WANTS_EARLIER_FIELD_NUMBER: _ClassVar[int]
     run: int
     operations: _containers.RepeatedCompositeFieldContainer[Operation]
     reply: bytes
@@ -243,7 +246,8 @@ class Step(_message.Message):
     result: str
     converted: Converted
     failure_type: str
-    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ..., result: _Optional[str] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ..., failure_type: _Optional[str] = ...) -> None: ...
+    wants_earlier: bool
+    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ..., result: _Optional[str] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ..., failure_type: _Optional[str] = ..., wants_earlier: _Optional[bool] = ...) -> None: ...
 
 class Converted(_message.Message):
     __slots__ = ("entries",)
@@ -358,11 +362,13 @@ class Timer(_message.Message):
     def __init__(self, name: _Optional[str] = ..., due_ms: _Optional[int] = ..., words: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Result(_message.Message):
-    __slots__ = ("entries", "count", "timers")
+    __slots__ = ("entries", "count", "timers", "earlier")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     TIMERS_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[Entry]
     count: int
     timers: _containers.RepeatedCompositeFieldContainer[Timer]
-    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ..., timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ...) -> None: ...
+    earlier: _containers.RepeatedCompositeFieldContainer[Result]
+    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ..., timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., earlier: _Optional[_Iterable[_Union[Result, _Mapping]]] = ...) -> None: ...

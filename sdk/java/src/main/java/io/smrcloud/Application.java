@@ -89,6 +89,13 @@ public final class Application {
     return new Counter(containers.declare(name, Kind.COUNTER));
   }
 
+  /** Declares numbers with gaps. They continue a counter that had this name. */
+  public Sequence sequence(String name) {
+    int container = containers.declare(name, Kind.COUNTER);
+    editable().getContainersBuilder(container).setHasGaps(true);
+    return new Sequence(container);
+  }
+
   /** Declares a lock without a value. */
   public Mutex mutex(String name) {
     return new Mutex(containers.declare(name, Kind.MUTEX));
