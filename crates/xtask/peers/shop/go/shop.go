@@ -42,7 +42,7 @@ var (
 	stock        = smrcloud.NewTable[Item](app, "stock")
 	orders       = smrcloud.NewTable[Order](app, "orders")
 	numbers      = smrcloud.NewCounter(app, "numbers")
-	quickNumbers = smrcloud.NewCounter(app, "quick_numbers")
+	quickNumbers = smrcloud.NewSequence(app, "quick_numbers")
 )
 
 func main() {
@@ -94,7 +94,7 @@ func quickOrder(ctx *smrcloud.Context, basket Basket) (int64, error) {
 		total += take(ctx, key, entries[index], counts[key])
 	}
 	credit(ctx, basket.Customer, -total)
-	number, _ := quickNumbers.Add(ctx, 1)
+	number := quickNumbers.Next(ctx)
 	orders.Put(ctx, fmt.Sprint("q", number), Order{basket, total})
 	return number, nil
 }

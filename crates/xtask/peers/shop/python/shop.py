@@ -20,7 +20,7 @@ class Order(BaseModel):
 app = Application("shop", atomic=True)
 balances, stock, orders = app.table("balances", int), app.table("stock", Item), app.table("orders", Order)
 numbers = app.counter("numbers")
-quick_numbers = app.counter("quick_numbers")
+quick_numbers = app.sequence("quick_numbers")
 
 
 def key(item: int) -> str:
@@ -69,7 +69,7 @@ def quick_order(ctx: Context, customer: int, items: list[int]) -> int:
     for item, entry in zip(counts, stock.get_many(ctx, map(key, counts)), strict=True):
         total += take(ctx, item, entry, counts[item])
     credit(ctx, customer, -total)
-    number = quick_numbers.add(ctx, 1)
+    number = quick_numbers.next(ctx)
     orders.put(ctx, f"q{number}", Order(customer=customer, items=items, total=total))
     return number
 

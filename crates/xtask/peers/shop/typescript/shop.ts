@@ -14,7 +14,7 @@ const balances = app.table<number>("balances");
 const stock = app.table<Item>("stock");
 const orders = app.table<Order>("orders");
 const numbers = app.counter("numbers");
-const quickNumbers = app.counter("quick_numbers");
+const quickNumbers = app.sequence("quick_numbers");
 
 const key = (item: number) => String(item).padStart(10, "0");
 
@@ -60,7 +60,7 @@ app.command("quick_order", { input: Basket, output: z.int() }, async (ctx, { cus
     total += take(ctx, item, entries[index], items.filter((other) => other === item).length);
   }
   await credit(ctx, customer, -total);
-  const number = await quickNumbers.add(ctx, 1);
+  const number = await quickNumbers.next(ctx);
   orders.put(ctx, `q${number}`, { customer, items, total });
   return number;
 });
