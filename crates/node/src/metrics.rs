@@ -4,6 +4,7 @@ pub(crate) mod answer_times;
 pub mod command_times;
 mod failures;
 pub mod memory;
+pub(crate) mod proc;
 pub mod slot_times;
 pub(crate) mod stalls;
 pub(crate) mod waits;

@@ -132,7 +132,7 @@ impl CoreStatus {
     /// core has no process of its own, or the time is unknown.
     #[must_use]
     pub fn cpu_us(&self) -> u64 {
-        self.pid.and_then(process::cpu_us).unwrap_or_default()
+        self.pid.and_then(crate::metrics::proc::cpu_us).unwrap_or_default()
     }
 }
 

@@ -264,6 +264,9 @@ pub struct NodeStatus {
     /// Processor time of the process and its trusted core, in microseconds.
     #[serde(default)]
     pub cpu_us: u64,
+    /// The same with the processes of its application. It falls when one of them exits.
+    #[serde(default)]
+    pub family_cpu_us: u64,
     /// Clock of the machine. The replica does not vote for proposals whose time differs too much from it.
     #[serde(default)]
     pub clock: Option<Timestamp>,
@@ -449,6 +452,7 @@ impl NodeStatus {
             address: runtime.addresses.own.clone(),
             uptime_ms: u64::try_from(runtime.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             cpu_us: cpu_us() + runtime.own.core.cpu_us(),
+            family_cpu_us: crate::metrics::proc::family_cpu_us(),
             clock: Some(clock()),
             phase: status.phase.into(),
             version: status.version,

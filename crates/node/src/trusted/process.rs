@@ -142,15 +142,6 @@ impl Drop for Process {
     }
 }
 
-/// Processor time that a process has used, in microseconds.
-pub(super) fn cpu_us(pid: u32) -> Option<u64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The second field is a name in parentheses, which may contain any character; see proc(5).
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-    Some((user + system) * 1_000_000 / rustix::param::clock_ticks_per_second())
-}
-
 /// A socket pair that keeps packets separate and in order. Child processes inherit neither end by accident.
 fn pair() -> rustix::io::Result<(OwnedFd, OwnedFd)> {
     rustix::net::socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)
@@ -273,6 +264,7 @@ fn seen_from_outside(inside: Precautions) -> Precautions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::proc::cpu_us;
     use crate::trusted::UNDER_WAY_MAX;
     use smr_consensus::trusted_core::{ITEMS_MAX, Item, Operation};
     use smr_crypto::Digest;

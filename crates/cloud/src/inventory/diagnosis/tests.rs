@@ -16,6 +16,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         core_stall: None,
         consumers: Vec::new(),
         cpu_us: 0,
+        family_cpu_us: 0,
         clock: None,
         service: ServiceId(Digest::default()),
         name: "kv".to_owned(),

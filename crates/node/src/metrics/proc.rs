@@ -1,23 +1,24 @@
-//! What Linux reports of the threads that execute commands; see proc_pid_stat(5). Other systems report none.
+//! What Linux reports of threads and processes; see proc_pid_stat(5). Other systems report none.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::process::Pid;
 use smr_uds::executor::WORKER_NAME;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ThreadTimes {
-    pub(super) state: ThreadState,
+pub(crate) struct ThreadTimes {
+    pub(crate) state: ThreadState,
     /// On a core.
-    pub(super) ran: Duration,
+    pub(crate) ran: Duration,
     /// For a core.
-    pub(super) waited: Duration,
+    pub(crate) waited: Duration,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ThreadState {
+pub(crate) enum ThreadState {
     Runnable,
     Sleeping,
     /// By a signal, or until a disk answers.
@@ -25,7 +26,7 @@ pub(super) enum ThreadState {
 }
 
 /// `None` if the thread has exited, or the system does not count its times.
-pub(super) fn times(thread: u32) -> Option<ThreadTimes> {
+pub(crate) fn times(thread: u32) -> Option<ThreadTimes> {
     let dir = format!("/proc/{thread}/task/{thread}");
     let text = fs::read_to_string(format!("{dir}/schedstat")).ok()?;
     let mut times = text.split(' ').map_while(|ns| ns.parse().ok()).map(Duration::from_nanos);
@@ -38,21 +39,21 @@ pub(super) fn times(thread: u32) -> Option<ThreadTimes> {
 }
 
 /// The threads of all schedulers in this process.
-pub(super) fn workers() -> BTreeSet<u32> {
+pub(crate) fn workers() -> BTreeSet<u32> {
     let name = |id: &u32| fs::read_to_string(format!("/proc/self/task/{id}/comm")).unwrap_or_default();
     ids("/proc/self/task").into_iter().filter(|id| name(id).trim_end() == WORKER_NAME).collect()
 }
 
-pub(super) fn this_thread() -> Option<Pid> {
+pub(crate) fn this_thread() -> Option<Pid> {
     Pid::from_raw(fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()?)
 }
 
-pub(super) fn threads(process: u32) -> Vec<u32> {
+pub(crate) fn threads(process: u32) -> Vec<u32> {
     ids(&format!("/proc/{process}/task"))
 }
 
 /// A process and its descendants. A confined application has left the group and the session of the first.
-pub(super) fn family(first: u32) -> Vec<u32> {
+pub(crate) fn family(first: u32) -> Vec<u32> {
     let with_parent = |id| Some((id, state_and_parent(&format!("/proc/{id}/task/{id}"))?.1));
     let mut others: Vec<(u32, u32)> = ids("/proc").into_iter().filter_map(with_parent).collect();
     let mut family = vec![first];
@@ -60,6 +61,29 @@ pub(super) fn family(first: u32) -> Vec<u32> {
         family.push(others.swap_remove(index).0);
     }
     family
+}
+
+/// Processor time that a process has used, in microseconds.
+pub(crate) fn cpu_us(pid: u32) -> Option<u64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // The second field is a name in parentheses, which may contain any character; see proc(5).
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+    let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    Some((user + system) * 1_000_000 / rustix::param::clock_ticks_per_second())
+}
+
+/// The same for this process and its living descendants.
+pub(crate) fn family_cpu_us() -> u64 {
+    /// A search reads all processes of the machine, so it repeats only after this much work.
+    const SEARCH_AFTER_US: u64 = 500_000;
+    static FOUND: Mutex<(Vec<u32>, u64)> = Mutex::new((Vec::new(), 0));
+    let (members, found_at_us) = &mut *FOUND.lock().unwrap_or_else(PoisonError::into_inner);
+    let known: Option<u64> = members.iter().copied().map(cpu_us).sum();
+    known.filter(|us| !members.is_empty() && *us < *found_at_us + SEARCH_AFTER_US).unwrap_or_else(|| {
+        *members = family(std::process::id());
+        *found_at_us = members.iter().copied().filter_map(cpu_us).sum();
+        *found_at_us
+    })
 }
 
 fn ids(dir: &str) -> Vec<u32> {
