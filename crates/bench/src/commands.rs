@@ -56,6 +56,20 @@ impl CommandRun {
         })
     }
 
+    /// Sends each command of `setup` once.
+    ///
+    /// # Errors
+    /// A command has a fault, or no answer.
+    pub fn prepare(&self, setup: &CommandFile) -> Result<(), String> {
+        let (answers, Sessions { runtime, clients, .. }) = (Answers::new(), &self.sessions);
+        setup.once().try_for_each(|command| {
+            match Outcome::of(runtime.block_on(answers.call(&clients[0], command, None))) {
+                Outcome::Fault(why) | Outcome::Unanswered(why) => Err(why),
+                Outcome::Done | Outcome::Refused(_) => Ok(()),
+            }
+        })
+    }
+
     /// Sends commands for `time`. The report calls the file `name`. `progress` is called from time to time.
     pub fn measure(&self, name: &str, time: Duration, progress: &dyn Fn()) -> CommandReport {
         let (began, cpu_before) = (Instant::now(), own_cpu());

@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use smr_commands::form;
+use smr_plan::ProgramCost;
 use smr_trial::{Printed, TrialError};
 
+use crate::cost::CostMeter;
 use crate::generator::{Generator, Verbs};
 use crate::history::{Call, History, Renamed, Step, calls, shown};
 use crate::investigation::Verdict;
@@ -82,7 +84,7 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// A further process of the program does not start.
-    pub fn run(mut self, examples: &[History], on_news: &mut dyn FnMut(News)) -> Result<Report, TrialError> {
+    pub fn run(&mut self, examples: &[History], on_news: &mut dyn FnMut(News)) -> Result<Report, TrialError> {
         examples.iter().for_each(|example| self.generator.study(example));
         let mut examples = examples.iter();
         while self.has_budget() {
@@ -103,6 +105,12 @@ impl Campaign<'_> {
             }
         }
         Ok(self.finish())
+    }
+
+    /// Measures the verbs that have succeeded in the run, for about `time` and at most until `deadline`.
+    #[must_use]
+    pub fn measure(mut self, time: Duration, deadline: Instant) -> Option<ProgramCost> {
+        CostMeter::in_lab(&mut self.lab, deadline).ok()?.generated(&mut self.generator, time)
     }
 
     fn has_budget(&self) -> bool {
@@ -194,7 +202,7 @@ impl Campaign<'_> {
         self.warnings.end_process();
     }
 
-    fn cut_short(mut self) -> Report {
+    fn cut_short(&mut self) -> Report {
         let waited_s = self.lab.step_began.elapsed().as_secs();
         if let Some(call) =
             self.lab.history.last().and_then(|step| step.calls().last()).filter(|_| waited_s > 0)
@@ -205,9 +213,9 @@ impl Campaign<'_> {
         Report { is_cut_short: true, ..self.finish() }
     }
 
-    fn finish(self) -> Report {
+    fn finish(&mut self) -> Report {
         let (verbs, never_succeeded) = self.generator.tallies();
-        let mut warnings = self.warnings.into_list();
+        let mut warnings = std::mem::take(&mut self.warnings).into_list();
         let equal = Condition::ALL.into_iter().filter(|condition| !self.lab.varied.contains(condition));
         let mut gaps: Vec<String> =
             equal.map(|it| format!("the two processes could not differ in {}", it.name())).collect();
@@ -221,7 +229,7 @@ impl Campaign<'_> {
             verb: String::new(),
             message,
         }));
-        Report { warnings, verbs, never_succeeded, ..self.report }
+        Report { warnings, verbs, never_succeeded, ..self.report.clone() }
     }
 }
 

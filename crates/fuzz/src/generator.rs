@@ -152,6 +152,23 @@ impl Generator {
         Call::new(self.rng.u8(..self.clients), command)
     }
 
+    /// Begins a history without unusual values. Returns the verbs that have succeeded, each after those
+    /// that it may depend on.
+    pub(crate) fn begin_ordinary(&mut self) -> Vec<String> {
+        self.begin();
+        self.values.be_ordinary();
+        let mut verbs: Vec<&Call> = self.successes.values().collect();
+        verbs.sort_by_key(|call| (!call.writes, !self.creators.contains(&call.verb())));
+        verbs.into_iter().map(Call::verb).collect()
+    }
+
+    pub(crate) fn command_with(&mut self, verb: &str) -> Option<Vec<u8>> {
+        self.values.choose_any_anchor();
+        let parameters = self.verbs.known.get(verb)?.choose_form(&mut self.rng)?;
+        Some(command_of(verb, &self.values.arguments(verb, parameters)))
+            .filter(|it| it.len() <= self.command_bytes_max)
+    }
+
     /// For a program that parses commands itself.
     fn malformed(&mut self) -> Vec<u8> {
         let mut command = self.command().unwrap_or_default();

@@ -11,7 +11,7 @@ use smr_app::{CommandOutcome, HostCommand};
 use smr_commands::invariants::{self, CHECKER};
 use smr_crypto::PublicKey;
 use smr_serial::Schedule;
-use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Trial, TrialError, Tried};
+use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Stopwatch, Trial, TrialError, Tried};
 use smr_wire::client::is_error;
 use smr_wire::{ClientId, Timestamp};
 
@@ -188,6 +188,13 @@ impl Lab<'_> {
         Ok(Vec::new())
     }
 
+    /// Hands over the processes, in the initial state.
+    pub(crate) fn stopwatch(&mut self, deadline: Instant) -> Result<Stopwatch, TrialError> {
+        self.limits.deadline = deadline;
+        self.begin()?;
+        Ok(Stopwatch::new(self.trial.take().expect("a history has begun"), deadline))
+    }
+
     pub(crate) fn discard_processes(&mut self) {
         self.trial = None;
     }
@@ -361,7 +368,7 @@ fn perform(trial: &mut Trial, step: &Step) -> Result<Tried, TrialError> {
     }
 }
 
-fn host_command(client: [u8; 32], command: &[u8]) -> HostCommand {
+pub(crate) fn host_command(client: [u8; 32], command: &[u8]) -> HostCommand {
     HostCommand { caller: ClientId(PublicKey(client)), command: command.to_vec() }
 }
 

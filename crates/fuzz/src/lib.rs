@@ -6,12 +6,13 @@
 //! ```
 //!
 //! `generator`, `shrink`, `calendar` and `warnings` are pure. `lab` runs the processes, and `campaign` is the
-//! loop around them all.
+//! loop around them all. `cost` measures the verbs for the planner.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod calendar;
 mod campaign;
+mod cost;
 mod generator;
 mod history;
 mod investigation;
@@ -23,6 +24,7 @@ mod sources;
 mod warnings;
 
 pub use campaign::{Budget, Campaign, News};
+pub use cost::{CostMeter, SLOT_COMMANDS};
 pub use history::{Call, HEADER, History, Step};
 pub use investigation::repeat;
 pub use lab::Subject;

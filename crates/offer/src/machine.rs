@@ -21,6 +21,11 @@ pub(crate) fn admit(blueprint: &Blueprint) -> Result<Option<String>, Refusal> {
     Ok(blueprint.is_confined.then(|| unlimited(&blueprint.places)).flatten())
 }
 
+/// Replicas at places on this machine share them.
+pub(crate) fn cores() -> u32 {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().try_into().unwrap_or(u32::MAX))
+}
+
 fn refusal() -> Option<String> {
     check().err().map(|why| format!("this server refuses every `command` and `image`, because {why}."))
 }

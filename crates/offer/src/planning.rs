@@ -11,7 +11,7 @@ use smr_plan::planner::PLACES_MAX;
 use smr_plan::units::{Kind, MIB};
 use smr_plan::{
     Application, Blueprint, Clients, Description, Existing, Facts, Millicores, Place, PlaceKind, Prediction,
-    Problems,
+    Problems, ProgramCost,
 };
 
 /// The ledger keeps each description several times, and a command has 256 KiB.
@@ -23,7 +23,7 @@ pub(crate) const PROGRAM_FILE: &str = "program";
 
 const STATE_SETTING: &str = "state_bytes_max";
 
-const MILLICORES: u64 = 500;
+pub(crate) const MILLICORES: u64 = 500;
 const STATE_BYTES: u64 = 64 * MIB;
 
 /// A replica gets three times its state, and at least this much more than it.
@@ -42,6 +42,12 @@ pub(crate) struct Wanted<'a> {
     /// Of each replica.
     pub(crate) millicores: Option<u64>,
     pub(crate) memory_bytes: Option<u64>,
+    /// Bounds the cores that follow from `load`.
+    pub(crate) millicores_max: u64,
+    /// These three are those of [`Facts`].
+    pub(crate) cores: u32,
+    pub(crate) cost: Option<ProgramCost>,
+    pub(crate) fuzzed_cost: Option<ProgramCost>,
     /// The client of a new service whose description lists none.
     pub(crate) client: Option<PublicKey>,
 }
@@ -78,6 +84,10 @@ impl<'a> Wanted<'a> {
             is_trusted: false,
             millicores: None,
             memory_bytes: None,
+            millicores_max: u64::MAX,
+            cores: 1,
+            cost: None,
+            fuzzed_cost: None,
             client: None,
         }
     }
@@ -97,13 +107,30 @@ pub(crate) fn plan(
     if wanted.millicores.is_none() && description.wishes.load_per_s.is_some() {
         let unlimited = place(wanted, &description, Room { millicores: 0, ..each }, before, places)?;
         let needed = unlimited.prediction.map(|prediction| Millicores::from_cores(prediction.cores).0);
-        each.millicores = u64::from(needed.unwrap_or(0)).next_multiple_of(100).max(MILLICORES);
+        let needed = u64::from(needed.unwrap_or(0)).next_multiple_of(100);
+        // A cost near the boundary between two sizes must not resize the service at each release.
+        let kept = existing
+            .filter(|it| {
+                it.wishes == description.wishes && (wanted.cost.is_some() || wanted.fuzzed_cost.is_some())
+            })
+            .map(|it| size(it).millicores);
+        each.millicores = kept
+            .filter(|kept| *kept == 2 * needed)
+            .unwrap_or(needed)
+            .min(wanted.millicores_max)
+            .max(MILLICORES);
     }
     if description.clients.is_none() {
         let first = || Some(Clients::Listed(wanted.client.into_iter().collect()));
         description.clients = existing.map_or_else(first, |blueprint| blueprint.clients.clone());
     }
-    let mut planned = place(wanted, &description, each, before, places)?;
+    let mut planned = place(wanted, &description, each, before, places);
+    // With fewer cores, the plan warns of the load, or refuses one whose cost is stated.
+    while planned.is_err() && wanted.millicores.is_none() && each.millicores / 2 >= MILLICORES {
+        each.millicores /= 2;
+        planned = place(wanted, &description, each, before, places).or(planned);
+    }
+    let mut planned = planned?;
     match &mut planned.blueprint.application {
         Application::Image(name) => IMAGE_FILE.clone_into(name),
         Application::Program(path) => PROGRAM_FILE.clone_into(path),
@@ -224,7 +251,9 @@ fn place(
     };
     let facts = Facts {
         protocols: smr_consensus::registry::PROTOCOLS.iter().map(|name| name.profile()).collect(),
-        cores: 1,
+        cores: wanted.cores,
+        cost: wanted.cost.clone(),
+        fuzzed_cost: wanted.fuzzed_cost.clone(),
         existing: existing.map(|blueprint| Existing { blueprint: blueprint.clone(), drained: [].into() }),
         ..Facts::default()
     };
@@ -395,6 +424,27 @@ mod tests {
         assert!(
             plan(&small, None, &places(&[("a", 0)]))
                 .is_err_and(|it| it.refusal.message.contains("needs 3 GiB"))
+        );
+    }
+
+    #[test]
+    fn a_program_gets_the_cores_of_its_cost_or_else_those_that_are_free_and_a_warning() {
+        let wish = text("load = 1000").replace("builtin = \"kv\"", "command = [\"./a\"]");
+        let verb =
+            serde_json::json!({ "weight": 1, "processor_ns": 700_000, "idle_ns": 0, "reads_only": false });
+        let cost = serde_json::json!({ "source": "fuzzing", "atomic": true, "verbs": { "put": verb } });
+        let with = |taken, millicores_max| {
+            let wanted = Wanted {
+                cost: serde_json::from_value(cost.clone()).unwrap(),
+                millicores_max,
+                ..wanted(&wish)
+            };
+            let blueprint = plan(&wanted, None, &places(&[("a", taken)])).unwrap().blueprint;
+            (size(&blueprint).millicores, blueprint.warnings.iter().any(|it| it.contains("saturated")))
+        };
+        assert_eq!(
+            [with(0, 9000), with(1500, 9000), with(0, 1000)],
+            [(2000, false), (500, true), (1000, true)]
         );
     }
 

@@ -126,7 +126,13 @@ impl Server {
     ) -> Result<Plan, Refusal> {
         let (description, mut builtins): (String, _) = (self.key.open(&spec.description)?, builtins());
         builtins.push(smr_ledger::NAME);
-        let plan = move || plan(&Wanted { is_trusted: true, ..Wanted::of(&description, &builtins) });
+        let plan = move || {
+            plan(&Wanted {
+                is_trusted: true,
+                cores: crate::machine::cores(),
+                ..Wanted::of(&description, &builtins)
+            })
+        };
         Ok(self.sealed_plan(spec.clone(), &self.in_turn(plan).await?.map_err(|unplanned| unplanned.refusal)?))
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use smr_crypto::PublicKey;
 use smr_replica::{Right, Settings};
 
+use crate::cost::ProgramCost;
 use crate::description::{
     Application, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients, Durability, FAULTS_MAX,
     FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware,
@@ -87,6 +88,9 @@ pub struct Blueprint {
     /// What the service promises.
     #[serde(default, skip_serializing_if = "Wishes::is_empty")]
     pub wishes: Wishes,
+    /// As measured with the user's commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<ProgramCost>,
     /// In the order of display.
     pub choices: Vec<Choice>,
     /// Risks of relying on the service, in whole sentences.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use smr_consensus::profile::Profile;
 use smr_predict::capacity::{Costs, Machine, Sample, Storage};
 
+use crate::cost::{BadCost, ProgramCost, Source};
 use crate::description::{Application, Description, Durability};
 use crate::place::{Host, PlaceKind, PlaceName};
 
@@ -49,8 +50,12 @@ pub struct MeasuredPlace {
 #[serde(deny_unknown_fields)]
 pub struct MeasuredApplication {
     pub described: Application,
-    /// The mean time by which a command executes longer than a write to `kv`.
+    /// The mean time by which a lone command executes longer than a write to `kv`. After fuzzing, the mean
+    /// processor time of `cost`.
     pub command_ms: f64,
+    /// `None` if the program runs only at its places.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<ProgramCost>,
 }
 
 /// A whole machine.
@@ -84,10 +89,16 @@ impl Calibration {
         Some(self.machine(place)?.costs(protocol, faults, durability.into()))
     }
 
-    /// Processor time of the application for a command.
+    /// The time of a lone command of the user's file.
     #[must_use]
     pub fn command_ms(&self) -> Option<f64> {
-        self.application.as_ref().map(|application| application.command_ms)
+        let is_fuzzed = self.cost().is_some_and(|cost| cost.source == Source::Fuzzing);
+        self.application.as_ref().filter(|_| !is_fuzzed).map(|application| application.command_ms)
+    }
+
+    #[must_use]
+    pub fn cost(&self) -> Option<&ProgramCost> {
+        self.application.as_ref()?.cost.as_ref()
     }
 
     /// The measurements that still hold for a description that is planned on the machine `planned_from`.
@@ -116,6 +127,7 @@ impl Calibration {
             check_machine(machine)?;
             round_trips_ms.values().try_for_each(|ms| within("round_trips_ms", *ms, SHORT_TIMES_MS))?;
         }
+        self.cost().map_or(Ok(()), ProgramCost::check)?;
         self.command_ms().map_or(Ok(()), |ms| within("command_ms", ms, SHORT_TIMES_MS))
     }
 
@@ -137,6 +149,8 @@ impl From<Durability> for Storage {
 pub enum BadCalibration {
     #[error("`date` is no day such as 2026-12-31")]
     Date,
+    #[error(transparent)]
+    Cost(#[from] BadCost),
     #[error("`{field}` is {value:?}, but must be {} to {}", range.start(), range.end())]
     Number { field: &'static str, value: f64, range: RangeInclusive<f64> },
 }

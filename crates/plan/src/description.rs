@@ -70,7 +70,7 @@ pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};
 pub use command::{Commands, Env, Transport, is_image_archive};
 pub use dev::Dev;
-pub use offered::{Offer, application_in, name_in, with_name};
+pub use offered::{Offer, application_in, lacks_cost, name_in, with_name};
 pub use places::parse_places;
 pub use rules::StatedRules;
 pub use scheduler::Scheduler;

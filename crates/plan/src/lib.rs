@@ -9,6 +9,7 @@
 //! - [`description`]: the service description;
 //! - [`wishes`]: what the customer asks for in plain words;
 //! - [`calibration`]: measurements of the places;
+//! - [`cost`]: measurements of the program;
 //! - [`planner`]: chooses protocol and parameters, from the description and the given facts alone;
 //! - [`blueprint`]: the result, which is deployed and stored;
 //! - [`place`]: engines, machines and clusters that run replicas;
@@ -22,6 +23,7 @@
 
 pub mod blueprint;
 pub mod calibration;
+pub mod cost;
 pub mod description;
 pub mod numbers;
 pub mod place;
@@ -33,6 +35,7 @@ pub mod words;
 
 pub use blueprint::{Blueprint, Choice};
 pub use calibration::Calibration;
+pub use cost::ProgramCost;
 pub use description::{
     Application, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands, Description,
     DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, ServiceName, StatedRules, Transport,

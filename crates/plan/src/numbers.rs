@@ -116,7 +116,8 @@ pub(crate) fn unambiguous(text: &str) -> Result<(), String> {
 
 /// The nearest whole number, which saturates.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
-pub(crate) fn whole(number: f64) -> u64 {
+#[must_use]
+pub fn whole(number: f64) -> u64 {
     number.round() as u64
 }
 

@@ -16,9 +16,9 @@ mod clusters;
 mod confirmation;
 mod forecast;
 mod intruder;
-mod language;
 mod placement;
 mod prediction;
+mod program;
 mod protocol;
 mod reasons;
 mod rent;
@@ -35,6 +35,7 @@ use smr_replica::scheduling::AUTO;
 
 use crate::blueprint::{Blueprint, Choice, Limits, Provider};
 use crate::calibration::Calibration;
+use crate::cost::ProgramCost;
 use crate::description::{CheckpointStrategy, Description, FaultModel, Scheduler};
 use crate::place::PlaceName;
 use crate::problem::Problem;
@@ -43,6 +44,7 @@ use search::Search;
 use sites::Sites;
 
 pub use prediction::{Prediction, predict};
+pub use program::load_warning;
 pub use scheduler::Atomicity;
 pub use search::PLACES_MAX;
 
@@ -98,13 +100,14 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         settings: description.settings.clone(),
         backups,
         wishes: description.wishes.clone(),
+        cost: program::Basis::of(description, facts).of_commands().cloned(),
         choices: Vec::new(),
         warnings: Vec::new(),
     };
     blueprint.choices = reasons::choices(&blueprint, &protocol, description);
     blueprint.choices.extend(confirmation::reason(&blueprint, &protocol, description, facts));
     blueprint.warnings = reasons::warnings(&blueprint, &protocol, description, facts);
-    blueprint.warnings.extend(language::warning(&blueprint, &protocol, description, facts));
+    blueprint.warnings.extend(load_warning(description, facts, &blueprint));
     Ok(blueprint)
 }
 
@@ -136,6 +139,10 @@ pub struct Facts {
     pub memory_bytes: Option<u64>,
     pub calibration: Calibration,
     pub program: Atomicity,
+    /// Measured for this plan.
+    pub cost: Option<ProgramCost>,
+    /// Measured when the program of the existing service shipped.
+    pub fuzzed_cost: Option<ProgramCost>,
     /// The service of this name. A plan from wishes changes it as little as it can.
     pub existing: Option<Existing>,
 }

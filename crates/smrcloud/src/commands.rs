@@ -21,6 +21,7 @@ mod completion;
 mod console;
 mod consumers;
 mod core_use;
+mod cost;
 mod customers;
 mod deliver;
 mod deployment_words;

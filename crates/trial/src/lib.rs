@@ -20,4 +20,4 @@ mod trial;
 pub use error::{NotStarted, TrialError};
 pub use messages::{Endless, Failure};
 pub use program::{Fuzzing, Limits, Machine, Printed, Program};
-pub use trial::{Trial, Tried};
+pub use trial::{Stopwatch, Times, Trial, Tried};

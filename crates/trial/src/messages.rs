@@ -61,6 +61,8 @@ pub(crate) enum Request {
     Rehearse(StateAt),
     /// Not in the first version.
     Migrations,
+    /// Whether a snapshot can answer this command. Not in the first version.
+    OnlyReads(Vec<u8>),
 }
 
 impl Request {

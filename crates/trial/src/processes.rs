@@ -1,6 +1,7 @@
 //! The processes that a replica has started, from `/proc`; see proc_pid_stat(5).
 
 use std::fs;
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -13,14 +14,25 @@ struct Process {
 
 /// The memory of a process and its descendants.
 pub(crate) fn resident_bytes(root: u32) -> u64 {
-    let (mut others, mut open, mut pages) = (all(), vec![root], 0);
-    while let Some(id) = open.pop() {
-        for process in others.extract_if(.., |process| process.id == id || process.parent == id) {
-            pages += u64::from(process.resident_pages);
-            open.push(process.id);
+    let pages: u64 = family(root).iter().map(|process| u64::from(process.resident_pages)).sum();
+    pages * rustix::param::page_size() as u64
+}
+
+/// A process and its descendants.
+pub(crate) fn family_ids(root: u32) -> Vec<u32> {
+    family(root).iter().map(|process| process.id).collect()
+}
+
+/// For how long the living threads of these processes have run, and have waited for a core.
+pub(crate) fn ran_and_waited(ids: &[u32]) -> [Duration; 2] {
+    let threads = ids.iter().flat_map(|id| fs::read_dir(format!("/proc/{id}/task"))).flatten().flatten();
+    let mut sums = [Duration::ZERO; 2];
+    for times in threads.flat_map(|thread| fs::read_to_string(thread.path().join("schedstat"))) {
+        for (sum, ns) in sums.iter_mut().zip(times.split(' ')) {
+            *sum += Duration::from_nanos(ns.parse().unwrap_or(0));
         }
     }
-    pages * rustix::param::page_size() as u64
+    sums
 }
 
 /// The memory of the descendants of a process.
@@ -35,6 +47,17 @@ pub(crate) fn kill_groups_of(parent: u32) {
     for group in leaders.filter_map(|leader| Pid::from_raw(leader.id.cast_signed())) {
         let _ = kill_process_group(group, Signal::KILL);
     }
+}
+
+fn family(root: u32) -> Vec<Process> {
+    let (mut others, mut open, mut family) = (all(), vec![root], Vec::new());
+    while let Some(id) = open.pop() {
+        for process in others.extract_if(.., |process| process.id == id || process.parent == id) {
+            open.push(process.id);
+            family.push(process);
+        }
+    }
+    family
 }
 
 fn all() -> Vec<Process> {

@@ -41,7 +41,7 @@ pub(crate) struct Replica {
     process: Child,
     socket: BufReader<UnixStream>,
     printed: Printed,
-    limits: Option<Limits>,
+    pub(crate) limits: Option<Limits>,
     known: KnownChunks,
     /// Whether the process owes an answer.
     is_busy: bool,
@@ -153,6 +153,10 @@ impl Replica {
         let answer: Result<T, String> = self.read()?;
         self.is_busy = false;
         answer.map_err(TrialError::Failed)
+    }
+
+    pub(crate) fn process_ids(&self) -> Vec<u32> {
+        processes::family_ids(self.process.id())
     }
 
     pub(crate) fn application_bytes(&self) -> u64 {

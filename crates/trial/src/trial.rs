@@ -8,6 +8,7 @@ mod differences;
 mod fuzzing;
 mod release;
 mod scratch;
+mod stopwatch;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -26,6 +27,7 @@ use crate::messages::{Endless, Executed, Failure, Request};
 use crate::program::Program;
 use crate::replica::{Replica, Role};
 use scratch::{Spares, SparesOf};
+pub use stopwatch::{Stopwatch, Times};
 
 /// Time for a process to notice that its host is gone, on a busy machine.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -151,15 +153,10 @@ impl Trial {
         if self.slot.0.is_power_of_two() && self.program.fuzzing.is_none() {
             self.kill(Role::Second, 0)?;
         }
-        self.slot = self.slot.next();
-        let (slot, time) = (self.slot, self.now);
-        let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
-        let timers = commands.is_empty();
+        let work = self.next_slot(commands);
         let mut rules = SlotRules::of(Behaviour::LATEST);
         rules.over_limit = over_limit;
         rules.begins_release = std::mem::take(&mut self.begins_release);
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        let work = SlotWork { slot, time, seed, commands, timers, fill: true, rulings };
         let [first, second] = self.decide(work, rules)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         self.waiting = self.waiting.saturating_sub(first.late.len());
@@ -188,6 +185,14 @@ impl Trial {
             parked,
             took_ms,
         })
+    }
+
+    fn next_slot(&mut self, commands: Vec<HostCommand>) -> SlotWork {
+        self.slot = self.slot.next();
+        let (slot, time, timers) = (self.slot, self.now, commands.is_empty());
+        let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
+        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+        SlotWork { slot, time, seed, commands, timers, fill: true, rulings }
     }
 
     fn newly_parked(&mut self) -> Vec<Timer> {

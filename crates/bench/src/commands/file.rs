@@ -1,6 +1,6 @@
 //! A file of commands, one a line, with placeholders.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smr_transport::untrusted::one_line;
 
@@ -59,6 +59,30 @@ impl CommandFile {
     pub fn warning(&self) -> Option<String> {
         let first = one_line(self.unknown.first()?);
         Some(format!("{{{first}}} is sent unchanged; the placeholders are {{client}} and {{pass}}"))
+    }
+
+    /// The number of lines of each verb.
+    #[must_use]
+    pub fn weights(&self) -> BTreeMap<&str, u32> {
+        let mut weights = BTreeMap::new();
+        self.lines.iter().for_each(|line| *weights.entry(self.verbs[line.verb].as_str()).or_default() += 1);
+        weights
+    }
+
+    /// The first pass of the first client.
+    pub fn once(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.lines.iter().map(|line| line.command(0, 0))
+    }
+
+    /// Each line with its verb, as so many clients send it at once. It repeats without end.
+    pub fn in_lockstep(&self, clients: usize) -> impl Iterator<Item = (&str, Vec<Vec<u8>>)> {
+        let lines = (0..).flat_map(|pass| self.lines.iter().map(move |line| (pass, line)));
+        lines.map(move |(pass, line)| {
+            (
+                self.verbs[line.verb].as_str(),
+                (0..).take(clients).map(|client| line.command(client, pass)).collect(),
+            )
+        })
     }
 
     /// The first words of the commands, in the order of the file.

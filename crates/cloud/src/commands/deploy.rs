@@ -337,7 +337,11 @@ async fn create(
     }
     service.create()?;
     service.administrator()?;
-    let record = Record { has_initial_state: options.initial.is_some(), ..Record::new(blueprint.clone()) };
+    let record = Record {
+        has_initial_state: options.initial.is_some(),
+        fuzzed_cost: described.fuzzed_cost(service.home()),
+        ..Record::new(blueprint.clone())
+    };
     service.keep(&options.noted_in(record))?;
     on_progress(Progress::Prepared { dir: service.path() });
     let programs = Programs::of(service);

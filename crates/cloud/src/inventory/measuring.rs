@@ -22,6 +22,12 @@ const GAP_MS_MAX: u64 = 30 * SECOND_MS;
 const WORK_MS_MAX: u64 = MINUTE_MS;
 const WORK_MS_MIN: u64 = 5 * SECOND_MS;
 
+/// Idle time and the overhead of a slot would make commands look dearer than they are under load. So the
+/// processor time counts only on a busy replica, and only for full slots or long commands.
+const BUSY_MILLICORES_MIN: u64 = 200;
+const SLOT_COMMANDS_MIN: u64 = 16;
+const LONG_COMMAND_US: u64 = 5000;
+
 #[derive(Debug)]
 pub(crate) struct Measuring {
     pub(crate) observations: Observations,
@@ -144,6 +150,8 @@ struct Counts {
     at_ms: u64,
     commands: u64,
     commands_us: u64,
+    processor_us: u64,
+    slots: u64,
     reads: u64,
     taken: u64,
     turned_away: u64,
@@ -157,6 +165,8 @@ impl Counts {
             at_ms,
             commands: verbs().map(|verb| verb.count).fold(0, u64::saturating_add),
             commands_us: verbs().map(|verb| verb.total_us).fold(0, u64::saturating_add),
+            processor_us: status.family_cpu_us,
+            slots: status.decided.0,
             reads: counter("reads_at_rest"),
             taken: counter("requests"),
             turned_away: counter("requests_turned_away"),
@@ -170,7 +180,13 @@ fn work(counts: &VecDeque<Counts>) -> Option<Work> {
     let ms = Some(more(|counts| counts.at_ms)).filter(|ms| *ms >= WORK_MS_MIN)?;
     let (commands, turned_away) = (more(|counts| counts.commands), more(|counts| counts.turned_away));
     let requests = turned_away.saturating_add(more(|counts| counts.taken));
+    let used_us = more(|counts| counts.processor_us);
+    let is_busy = used_us / ms >= BUSY_MILLICORES_MIN;
+    let in_slot =
+        commands.saturating_sub(more(|counts| counts.reads)).checked_div(more(|counts| counts.slots));
+    let is_typical = |us: &u64| is_busy && (in_slot >= Some(SLOT_COMMANDS_MIN) || *us >= LONG_COMMAND_US);
     Some(Work {
+        processor_us: used_us.checked_div(commands).filter(is_typical),
         commands_per_s: commands
             .saturating_add(more(|counts| counts.reads))
             .saturating_mul(SECOND_MS)
@@ -273,6 +289,26 @@ mod tests {
         assert_eq!(gap("..|  www."), 7, "waiting commands do not show that it serves");
         assert_eq!(gap(&format!("..{:70}", "")), 71, "the supervisor is gone");
         assert_eq!(gap("..     "), 6, "it still hangs");
+    }
+
+    #[test]
+    fn the_processor_time_of_an_idle_replica_or_of_lone_short_commands_does_not_count() {
+        let cost = |(commands, slots, processor_us)| {
+            let first = Counts {
+                at_ms: 0,
+                commands: 0,
+                commands_us: 0,
+                processor_us: 0,
+                slots: 0,
+                reads: 0,
+                taken: 0,
+                turned_away: 0,
+            };
+            work(&[first, Counts { at_ms: 10_000, commands, slots, processor_us, ..first }].into())?
+                .processor_us
+        };
+        let runs = [(1, 1, 50_000), (5000, 5000, 5_000_000), (5000, 100, 5_000_000), (500, 500, 5_000_000)];
+        assert_eq!(runs.map(cost), [None, None, Some(1000), Some(10_000)]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::fmt;
 
 use serde::Serialize;
 use smr_node::{NodeStatus, clock};
+use smr_plan::numbers::whole;
 use smr_plan::units::Kind;
 use smr_plan::{FaultModel, Hazard, Wishes};
 use smr_wire::Timestamp;
@@ -192,6 +193,9 @@ impl Evidence<'_> {
             );
             return finding.broken(Remedy::ChangeWish, advice);
         }
+        if let Some(advice) = self.excess_cost(promised_per_s) {
+            return finding.broken(Remedy::Calibrate, advice);
+        }
         let turned_away = self.worked(TURNED_AWAY_PERCENT_MAX, |work| Some(work.turned_away_percent));
         finding.broken_if(turned_away > Some(TURNED_AWAY_PERCENT_MAX), || {
             self.restore_replicas().unwrap_or_else(|| {
@@ -202,6 +206,23 @@ impl Evidence<'_> {
                 (Remedy::AddCores, advice)
             })
         })
+    }
+
+    /// Advice if commands cost so much more than planned that the load would not fit. A replica without a
+    /// limit counts as having one core.
+    fn excess_cost(&self, promised_per_s: u64) -> Option<String> {
+        let (demand, places) = (self.record.demand()?, &self.record.blueprint.places);
+        let cores =
+            places.iter().filter_map(|place| Some(place.cores?.most())).reduce(f64::min).unwrap_or(1.0);
+        let fitting_us = whole(1e6 * cores / (promised_per_s as f64 * demand.executed));
+        let limit_us =
+            demand.executed_us().saturating_mul(COMMAND_FACTOR_MAX).max(COMMAND_US_MIN).max(fitting_us);
+        let us = self.worked(limit_us, |work| work.processor_us).filter(|us| *us > limit_us)?;
+        let [real, planned] = [us, demand.executed_us()].map(Amount::Us);
+        Some(format!(
+            "A command costs {real} of processor time, and the plan counts on {planned}. Run {APPLY} with \
+             `--commands` and a file of typical commands, and give the replicas the cores that it names."
+        ))
     }
 
     fn command_takes(&self, promised_us: u64) -> Finding {

@@ -43,6 +43,9 @@ pub struct ServiceStatus {
     /// `None` if the service has no schedule of backups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupStatus>,
+    /// `None` for a built-in application or an image, and while replicas have executed few commands.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cost: Option<CommandCost>,
     /// Empty if the service has no wishes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub promises: Vec<Promise>,
@@ -56,6 +59,29 @@ pub struct ServiceStatus {
     /// Whether the application runs in a sandbox.
     #[serde(rename = "confined")]
     pub is_confined: bool,
+}
+
+/// The processor time of a replica with its application, for each command that it executes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+pub struct CommandCost {
+    /// Under full load, without the protocol.
+    pub planned_us: u64,
+    /// Since the start of its process. f+1 replicas reach it.
+    pub measured_us: u64,
+}
+
+impl CommandCost {
+    /// With fewer commands, the start of the processes would dominate.
+    const COMMANDS_MIN: u64 = 1000;
+
+    fn of(record: &Record, reports: &Reports<'_>) -> Option<CommandCost> {
+        let measured_us = reports.reached(|status| {
+            let commands = status.commands.verbs.values().map(|verb| verb.count).fold(0, u64::saturating_add);
+            (commands >= Self::COMMANDS_MIN && status.family_cpu_us > 0)
+                .then(|| status.family_cpu_us / commands)
+        })??;
+        Some(CommandCost { planned_us: record.demand()?.executed_us(), measured_us })
+    }
 }
 
 /// A release that f+1 replicas report as under way.
@@ -140,6 +166,7 @@ impl ServiceStatus {
             staging.is_under_way.then_some(staging.rows)
         });
         ServiceStatus {
+            cost: CommandCost::of(record, &reports),
             consumers: consumers(&diagnosis),
             streams: streams(&diagnosis),
             group: diagnosis,

@@ -9,6 +9,7 @@ use smr_app::host::release::Report;
 use smr_crypto::IdentityKey;
 use smr_node::operator::{self, Client, OperatorError};
 use smr_node::{ExitReport, administrator, clock, members};
+use smr_plan::ProgramCost;
 use smr_replica::{Genesis, Order, Reconfiguration};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
@@ -27,6 +28,7 @@ use crate::provider::machine::{Beginning, Position, Request};
 use crate::provider::{Handle, Provider, Remains, stop_all};
 use crate::state::Wanted;
 use crate::state::blueprint::counts_on_tpms;
+use crate::state::builds::Builds;
 use crate::state::builds::{Before, Runs};
 use crate::state::error::DeployError;
 use crate::state::local::local;
@@ -58,6 +60,8 @@ pub(crate) struct Administrator<'a> {
     pub(crate) started: Vec<Handle>,
     /// The warnings of packing and fuzzing the described application.
     pub(crate) program_warnings: Vec<String>,
+    /// The new program, and its cost. The record gets that once the program is selected.
+    pub(super) copied: Option<(Builds, Option<ProgramCost>)>,
     /// The containers with entries that the program of the last rehearsal does not declare.
     pub(crate) undeclared: BTreeSet<String>,
     /// Of the last rehearsal.
@@ -187,6 +191,12 @@ impl Executor for Administrator<'_> {
                 let is_there =
                     |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
+                if let Some((_, cost)) = self.copied.take_if(|(builds, _)| *builds == runs.program)
+                    && cost != record.fuzzed_cost
+                {
+                    record.fuzzed_cost = cost;
+                    service.keep(record)?;
+                }
                 // This command may just have completed an interrupted release, to which a rollback returns.
                 if runs.staged.is_some() {
                     super::release_list::note(service, provider, self.options.rollback_to).await;
@@ -217,6 +227,7 @@ impl<'a> Administrator<'a> {
             ask_timeout: ASK_TIMEOUT,
             started,
             program_warnings: Vec::new(),
+            copied: None,
             undeclared: BTreeSet::new(),
             report: None,
             on_progress: &|_| {},

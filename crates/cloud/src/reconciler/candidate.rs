@@ -21,7 +21,12 @@ impl Administrator<'_> {
             }
             None => {
                 self.program_warnings.extend(described.fuzz(self.service.home(), asked, self.options).await?);
-                described.keep(&Programs::of(self.service), &name).await
+                let (programs, cost) =
+                    (Programs::of(self.service), described.fuzzed_cost(self.service.home()));
+                let builds = described.keep(&programs, &name).await?;
+                let is_new = programs.runs()?.is_none_or(|runs| runs.program != builds);
+                self.copied = is_new.then(|| (builds.clone(), cost));
+                Ok(builds)
             }
         }
     }

@@ -29,7 +29,7 @@ const NAME_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Described {
     /// One for each build.
     pub(super) files: Vec<PathBuf>,
-    application: Application,
+    pub(super) application: Application,
     /// The directory of the packs, if the application needs any.
     pub(super) packing: Option<Scratch>,
     /// Where the packs unpack their packages.

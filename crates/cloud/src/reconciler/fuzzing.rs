@@ -1,14 +1,15 @@
-//! Fuzzes a new program before it ships. The verdict is stored by the digest of the program.
+//! Fuzzes a new program before it ships. The verdict and the cost of its verbs are stored by its digest.
 
 use std::ffi::OsString;
 use std::fs;
 use std::path::{self, Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use smr_crypto::Digest;
 use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
 use smr_node::files::{Secrecy, private_dir, write_atomically};
 use smr_node::program::digest;
-use smr_plan::{Application, Blueprint, Fuzzing};
+use smr_plan::{Application, Blueprint, Fuzzing, ProgramCost};
 
 use super::described::Described;
 use crate::pack::{PACKAGES_FLAG, Pack, Scratch, TRIAL_VERB};
@@ -27,6 +28,12 @@ const TIME: Duration = Duration::from_millis(4500);
 
 /// A required run has to finish, also on a slow machine, and has to recognise a command that hangs.
 const REQUIRED_TIME: Duration = Duration::from_secs(120);
+
+/// For the cost of the verbs, in the processes of the run.
+const COST_TIME: Duration = Duration::from_millis(300);
+
+/// For slow verbs, and for new processes after a run that was cut short.
+const COST_TIME_MAX: Duration = Duration::from_secs(2);
 
 const MORE: &str = "`smrcloud fuzz DESCRIPTION` takes more time";
 
@@ -83,7 +90,9 @@ impl Described {
         for (build, file) in self.files.iter().enumerate().filter(is_wanted) {
             let subject = self.subject(build, blueprint, options);
             let _cancels = CancelOnDrop(subject.clone());
-            let run = Run { subject, file: file.clone(), dir: home.join(VERDICTS_DIR), time };
+            // The processes of a container are not those of the trial.
+            let measures = !matches!(blueprint.application, Application::Image(_));
+            let run = Run { subject, measures, file: file.clone(), dir: home.join(VERDICTS_DIR), time };
             let report = tokio::task::spawn_blocking(move || run.report()).await;
             let (program, report) =
                 (self.shown(build), report.unwrap_or_else(|panic| Err(panic.to_string())));
@@ -98,6 +107,19 @@ impl Described {
             }
             _ => Ok([objected, remarked].concat()),
         }
+    }
+
+    /// That of the slowest build, if all were measured when they were fuzzed in this `home`.
+    pub(crate) fn fuzzed_cost(&self, home: &Path) -> Option<ProgramCost> {
+        if let Application::Builtin(_) | Application::Image(_) = self.application {
+            return None;
+        }
+        let stored = |file: &PathBuf| {
+            let json = fs::read(cost_file(&home.join(VERDICTS_DIR), contents(file).ok()?)).ok()?;
+            serde_json::from_slice::<ProgramCost>(&json).ok().filter(|cost| cost.check().is_ok())
+        };
+        let costs: Vec<ProgramCost> = self.files.iter().map(stored).collect::<Option<_>>()?;
+        costs.into_iter().max_by_key(|cost| cost.demand(None).executed_us())
     }
 
     /// A pack is not written again, and the copy of another program is named by its digest.
@@ -147,6 +169,7 @@ impl Drop for CancelOnDrop {
 
 struct Run {
     subject: Subject,
+    measures: bool,
     file: PathBuf,
     dir: PathBuf,
     time: Duration,
@@ -155,8 +178,7 @@ struct Run {
 impl Run {
     /// A verdict that cannot be stored only costs the next command its time again.
     fn report(self) -> Result<Report, String> {
-        let digest = Pack::open(&self.file).and_then(|pack| pack.contents()).or_else(|_| digest(&self.file));
-        let digest = digest.map_err(|error| error.to_string())?;
+        let digest = contents(&self.file)?;
         let (Subject { schedule, command_bytes_max, .. }, version) =
             (&self.subject, env!("CARGO_PKG_VERSION"));
         let verdict = self.dir.join(format!("{digest}-{schedule:?}-{command_bytes_max}-{version}.json"));
@@ -165,18 +187,34 @@ impl Run {
             return Ok(report);
         }
         let budget = Budget { commands: COMMANDS, time: self.time, grace: Duration::ZERO };
-        let report =
-            Campaign::start(&self.subject, 1, budget).and_then(|campaign| campaign.run(&[], &mut |_| ()));
-        let mut report = report.map_err(|error| error.to_string())?;
+        let mut campaign = Campaign::start(&self.subject, 1, budget).map_err(|error| error.to_string())?;
+        let mut report = campaign.run(&[], &mut |_| ()).map_err(|error| error.to_string())?;
         // It may be the first directory of the home. An earlier release made it with another mode.
         let _ = private_dir(&self.dir);
         report.findings.iter_mut().for_each(|finding| drop(finding.save(&self.dir)));
+        if self.measures
+            && let Some(cost) = campaign.measure(COST_TIME, Instant::now() + COST_TIME_MAX)
+        {
+            let json = serde_json::to_vec(&cost).expect("plain data");
+            let _ = write_atomically(&cost_file(&self.dir, digest), &json, Secrecy::Secret);
+        }
         if is_final(&report) && !self.subject.is_cancelled() {
             let _ =
                 serde_json::to_vec(&report).map(|json| write_atomically(&verdict, &json, Secrecy::Secret));
         }
         Ok(report)
     }
+}
+
+fn contents(file: &Path) -> Result<Digest, String> {
+    Pack::open(file)
+        .and_then(|pack| pack.contents())
+        .or_else(|_| digest(file))
+        .map_err(|error| error.to_string())
+}
+
+fn cost_file(dir: &Path, program: Digest) -> PathBuf {
+    dir.join(format!("{program}.cost"))
 }
 
 /// Whether more time would give the same verdict.

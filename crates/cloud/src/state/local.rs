@@ -39,6 +39,7 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || has_other_backups(&record.blueprint, asked)
         || has_other_room(&record.blueprint, asked)
         || record.blueprint.wishes != asked.wishes
+        || record.blueprint.cost != asked.cost
         || record.blueprint.fuzz != asked.fuzz
         || record.blueprint.is_unconfirmed != asked.is_unconfirmed
         || differs_at_a_place(&record.blueprint, asked, |place| (place.cores, place.memory_bytes))
@@ -63,6 +64,7 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
         record.blueprint.backups.clone_from(&asked.backups);
     }
     record.blueprint.wishes.clone_from(&asked.wishes);
+    record.blueprint.cost.clone_from(&asked.cost);
     record.blueprint.fuzz = asked.fuzz;
     record.blueprint.is_unconfirmed = asked.is_unconfirmed;
     record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
@@ -98,6 +100,7 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
     let backups = has_other_backups(here, asked).then_some("the backups");
     let wishes = (here.wishes != asked.wishes).then_some("the wishes");
+    let cost = (here.cost != asked.cost).then_some("the cost of commands");
     let fuzz = (here.fuzz != asked.fuzz).then_some("the fuzzing");
     let confirm = (here.is_unconfirmed != asked.is_unconfirmed).then_some("the confirmation of results");
     let places = has_other_room(here, asked).then_some("the places");
@@ -108,7 +111,7 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
         differs_at_a_place(here, asked, |place| place.memory_bytes).then_some("the memory of places");
     let pods =
         differs_at_a_place(here, asked, |place| place.cluster().cloned()).then_some("the pods of places");
-    [clients, settings, confirm, scheduler, checkpoints, backups, wishes, fuzz]
+    [clients, settings, confirm, scheduler, checkpoints, backups, wishes, cost, fuzz]
         .into_iter()
         .chain([places, images, cores, memory, pods])
         .flatten()

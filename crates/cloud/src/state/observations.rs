@@ -56,6 +56,9 @@ pub(crate) struct Work {
     pub(crate) commands_per_s: u64,
     /// The mean. `None` without commands.
     pub(crate) command_us: Option<u64>,
+    /// Of the replica and its application, for a command. `None` unless it would hold under full load.
+    #[serde(default)]
+    pub(crate) processor_us: Option<u64>,
     /// The share of its clients' requests that it answered `Busy`.
     pub(crate) turned_away_percent: u64,
 }

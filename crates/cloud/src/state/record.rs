@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
 use smr_node::{ExitReport, Public};
+use smr_plan::cost::{Demand, ProgramCost};
 use smr_plan::{Blueprint, Place, PlaceKind, PlaceName};
 use smr_replica::{RestartCertificate, Voters};
 use smr_wire::{Descriptor, ReplicaId, ServiceId, Timestamp};
@@ -27,6 +28,9 @@ pub struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
     pub blueprint: Blueprint,
+    /// Of the program that runs, as measured before it shipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fuzzed_cost: Option<ProgramCost>,
     /// Running replicas that follow earlier clients and settings until they get the new ones.
     #[serde(default, rename = "untold", skip_serializing_if = "BTreeSet::is_empty")]
     pub unconfigured: BTreeSet<ReplicaId>,
@@ -159,6 +163,7 @@ impl Record {
         Record {
             version: RECORD_VERSION,
             blueprint,
+            fuzzed_cost: None,
             unconfigured: BTreeSet::new(),
             lacks_addresses: BTreeSet::new(),
             replicas: Vec::new(),
@@ -202,6 +207,12 @@ impl Record {
         let key = |kept: &ReplicaRecord| Some(kept.public.as_ref()?.identity);
         let keys = self.replicas.iter().map(key).collect::<Option<Vec<PublicKey>>>()?;
         Some(Voters { protocol: self.blueprint.protocol.parse().ok()?, faults: self.blueprint.faults, keys })
+    }
+
+    /// What the plan expects of a replica. `None` if the processor time of a replica is no measure of that.
+    pub(crate) fn demand(&self) -> Option<Demand> {
+        let is_in_container = matches!(self.blueprint.application, smr_plan::Application::Image(_));
+        self.blueprint.demand(self.fuzzed_cost.as_ref()).filter(|_| !is_in_container)
     }
 
     /// The blueprint after the change under way.

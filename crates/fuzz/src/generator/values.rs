@@ -78,6 +78,14 @@ impl Values {
         self.ids.begin();
     }
 
+    pub(super) fn be_ordinary(&mut self) {
+        self.hostile_percent = 0;
+    }
+
+    pub(super) fn choose_any_anchor(&mut self) {
+        self.anchor = self.rng.usize(..=self.seen.len());
+    }
+
     pub(super) fn choose_anchor(&mut self) {
         let reach = if self.rng.bool() { 3 } else { self.seen.len() + 1 };
         self.anchor = self.seen.len().saturating_sub(self.rng.usize(1..=reach));

@@ -6,7 +6,7 @@ use smr_crypto::{Digest, PublicKey};
 use smr_ledger::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
 use smr_ledger::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
 use smr_plan::description::{name_in, with_name};
-use smr_plan::{Application, Blueprint};
+use smr_plan::{Application, Blueprint, ProgramCost};
 
 use super::call::Call;
 use super::input::{malformed, within};
@@ -76,13 +76,38 @@ pub(super) async fn get_submission(call: Call, (): ()) -> Result<Versioned<Submi
     ))
 }
 
+/// Cores that follow from `load` are halved until they fit the quota, if the wishes allow that.
 async fn planned(
     call: &Call,
     submission: &Submission,
     service: Option<&Service>,
 ) -> Result<(Blueprint, Plan), Error> {
+    let (mut blueprint, mut plan) = planned_within(call, submission, service, u64::MAX).await?;
+    while submission.millicores.is_none()
+        && plan.each.millicores > planning::MILLICORES
+        && let Ok(name) = plan.name.parse()
+    {
+        match call.ask(CheckQuota(call.customer(), name, planning::footprint(&blueprint))).await {
+            Err(error) if error.reason == Reason::OverQuota => {}
+            checked => return checked.map(|()| (blueprint, plan)),
+        }
+        let Ok(smaller) = planned_within(call, submission, service, plan.each.millicores / 2).await else {
+            break;
+        };
+        (blueprint, plan) = smaller;
+    }
+    Ok((blueprint, plan))
+}
+
+async fn planned_within(
+    call: &Call,
+    submission: &Submission,
+    service: Option<&Service>,
+    millicores_max: u64,
+) -> Result<(Blueprint, Plan), Error> {
     within("millicores", submission.millicores, &MILLICORES)?;
     within("memory_bytes", submission.memory_bytes, &MEMORY_BYTES)?;
+    submission.cost.iter().try_for_each(ProgramCost::check).map_err(|why| malformed("body", why))?;
     let client = submission.client_key.as_deref().map(str::parse::<Digest>).transpose();
     let client = client
         .map_err(|_| malformed("body", "`client_key` has 64 hexadecimal digits"))?
@@ -102,6 +127,10 @@ async fn planned(
             is_trusted: accounts.iter().any(|account| account.trusted),
             millicores: submission.millicores,
             memory_bytes: submission.memory_bytes,
+            millicores_max,
+            cores: machine::cores(),
+            cost: submission.cost,
+            fuzzed_cost: record.as_ref().and_then(|record| record.fuzzed_cost.clone()),
             client,
             ..Wanted::of(&submission.description, &builtins)
         };

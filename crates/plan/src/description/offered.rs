@@ -130,6 +130,16 @@ pub fn application_in(text: &str) -> Option<Application> {
     Some(super::application::application(&mut Reader::new("", text, &document), &[])?.0)
 }
 
+/// Whether the cores of a description depend on a cost that it does not state. It may have errors elsewhere.
+#[must_use]
+pub fn lacks_cost(text: &str) -> bool {
+    super::reader::parse("", text).is_ok_and(|document| {
+        let reader = Reader::new("", text, &document);
+        reader.stated(Section::Wish, "load").is_some()
+            && reader.stated(Section::Wish, "command_takes").is_none()
+    })
+}
+
 /// The first word that names a file of the machine. An absolute argument means a file of the sandbox.
 fn outside(words: &[String]) -> Option<&String> {
     let climbs = |word: &&String| Path::new(word).components().any(|part| part == Component::ParentDir);

@@ -7,10 +7,10 @@ use smr_predict::latency::Answering;
 
 use super::confirmation::answering;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
-use super::language::Language;
 use super::prediction::Assumption;
+use super::program::{Basis, Language};
 use super::sites::Distance;
-use super::text::{memory, milliseconds};
+use super::text::{cost_in_words, memory, milliseconds};
 use crate::place::Cores;
 use crate::words::enumeration;
 
@@ -81,21 +81,12 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
         assume("machines as large as needed", format!("Each replica{} has {size}.", at(&unsized_)));
     }
 
-    if model.facts.calibration.command_ms().is_some() {
-        measured.push(format!("a command takes {}", milliseconds(model.application_ms())));
-    } else if let Some(Language { name, command_ms, .. }) = model.usual_language() {
-        let time = milliseconds(command_ms);
-        assume(
-            "usual commands",
-            format!(
-                "A command takes {time}, as a small one does in {name}; `calibrate --commands` measures yours."
-            ),
-        );
-    } else if model.description.wishes.command_takes_us.is_none() {
-        assume(
-            "short commands",
-            "Commands take no more time than those of `kv`; `command_takes` says otherwise.".to_owned(),
-        );
+    let basis = Basis::of(model.description, model.facts);
+    measured.extend(
+        model.facts.calibration.command_ms().map(|ms| format!("a command takes {}", milliseconds(ms))),
+    );
+    if let Some((what, text)) = of_commands(basis) {
+        assume(what, text);
     }
     if answering(model.description) == Answering::Confirmed {
         let text = "A confirmation takes an exchange of results, and as long as one more write. Under full load \
@@ -109,14 +100,39 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
             format!("A supervisor runs, and raises the limit of cores{} under load.", at(&follows)),
         );
     }
-    if model.is_parallel && model.application_ms() > 0.0 {
+    if model.is_parallel && basis.demand(None).processor_ms() > 0.0 {
         let text = "Commands seldom use the same keys. Python and JavaScript use one core for each of their `processes`.";
         assume("parallel commands", text.to_owned());
     }
     if let Some(last) = measured.last_mut() {
         *last += &format!(", on {}", model.facts.calibration.date);
     }
+    measured.extend(basis.cost().map(cost_in_words));
     (measured, assumed)
+}
+
+fn of_commands(basis: Basis<'_>) -> Option<(&'static str, String)> {
+    Some(match basis {
+        Basis::Usual(Language { name, command_ms, .. }) => {
+            let time = milliseconds(command_ms);
+            (
+                "the usual cost of the language",
+                format!(
+                    "A command takes {time}, as a small one does in {name}; `up` and `calibrate` measure yours."
+                ),
+            )
+        }
+        Basis::Measured(_) if basis.of_commands().is_none() => (
+            "an even mix of verbs",
+            "All verbs are equally frequent, and the state is small; `--commands` measures your mix."
+                .to_owned(),
+        ),
+        Basis::Builtin => (
+            "short commands",
+            "Commands take no more time than those of `kv`; `command_takes` says otherwise.".to_owned(),
+        ),
+        Basis::Measured(_) | Basis::Mean { .. } => return None,
+    })
 }
 
 /// The longest round trip of each source, among these sites and from the clients to them.

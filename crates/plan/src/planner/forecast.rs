@@ -9,9 +9,9 @@ use smr_predict::distance::IN_ZONE_MS;
 use smr_predict::latency::{Group, Pace};
 use smr_predict::layout::{Level, Odds, YEAR_MS};
 
-use super::language::Language;
 use super::sites::{Sites, failures_per_year, repair_ms};
 use super::{Facts, confirmation};
+use crate::cost::Source;
 use crate::description::{Description, FaultModel};
 use crate::numbers::whole;
 use crate::place::{Cores, PlaceName};
@@ -39,7 +39,7 @@ const REPLACEMENT_MS: f64 = 700.0;
 pub(super) const UTILISATION_MAX: f64 = 0.5;
 
 /// The sizes that are proposed for a replica.
-const CORES: [f64; 8] = [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0];
+pub(super) const CORES: [f64; 8] = [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0];
 
 /// A machine of unknown size has at least so many for each replica.
 pub(super) const CORES_ASSUMED: f64 = 2.0;
@@ -65,7 +65,7 @@ pub(super) struct Shape {
     pub(super) protocol: Profile,
     pub(super) faults: u16,
     pub(super) against: FaultModel,
-    costs: Vec<Costs>,
+    pub(super) costs: Vec<Costs>,
 }
 
 #[derive(Clone, Debug)]
@@ -245,29 +245,12 @@ impl<'a> Model<'a> {
         self.slowest_per_s(spread, assumed, |site| self.work(shape, site))
     }
 
-    /// The same with all that the language suggests. It is a guess, so no wish is refused for it.
-    pub(super) fn likely_per_s(&self, shape: &Shape, spread: &[usize]) -> Estimate {
-        let language = Language::of(&self.description.application);
-        let work = |site| {
-            let mut work = self.work(shape, site);
-            work.application_ms = self.usual_language().map_or(work.application_ms, |it| it.command_ms);
-            if language.is_some_and(|it| it.has_one_core) {
-                work.application_cores =
-                    work.application_cores.min(self.setting("processes").unwrap_or(1) as f64);
-            }
-            work
-        };
-        self.slowest_per_s(spread, self.cores_needed(shape, spread).max(CORES_ASSUMED), work)
-    }
-
-    /// The language whose usual cost stands in for a measured or stated one.
-    pub(super) fn usual_language(&self) -> Option<Language> {
-        let is_known = self.facts.calibration.command_ms().is_some()
-            || self.description.wishes.command_takes_us.is_some();
-        Language::of(&self.description.application).filter(|_| !is_known)
-    }
-
-    fn slowest_per_s(&self, spread: &[usize], assumed: f64, work: impl Fn(usize) -> Work) -> Estimate {
+    pub(super) fn slowest_per_s(
+        &self,
+        spread: &[usize],
+        assumed: f64,
+        work: impl Fn(usize) -> Work,
+    ) -> Estimate {
         let rate = |site: &usize| work(*site).rate_per_s(self.cores(*site, spread).unwrap_or(assumed));
         spread.iter().map(rate).min_by(|a, b| a.expected.total_cmp(&b.expected)).expect("there is a replica")
     }
@@ -310,7 +293,7 @@ impl<'a> Model<'a> {
         u32::try_from(whole((1.0 - outage) * f64::from(BILLION))).map_or(most, |ppb| ppb.min(most))
     }
 
-    /// A measurement counts before the customer's guess.
+    /// Of a lone command. A measurement counts before the customer's guess.
     pub(super) fn application_ms(&self) -> f64 {
         let stated = self.description.wishes.command_takes_us.unwrap_or(0) as f64 / 1000.0;
         self.facts.calibration.command_ms().unwrap_or(stated)
@@ -339,9 +322,13 @@ impl<'a> Model<'a> {
     }
 
     fn work(&self, shape: &Shape, site: usize) -> Work {
+        // Under load, commands share the messages to their process.
+        let loaded = self.facts.calibration.cost().filter(|cost| cost.source == Source::Commands);
+        let demand = loaded.map(|cost| cost.demand(Some(shape.protocol.replicas(shape.faults))));
+        let loaded_ms = demand.map_or(f64::INFINITY, |it| it.processor_ms() + it.idle_ms);
         Work {
             costs: shape.costs[site],
-            application_ms: self.application_ms(),
+            application_ms: self.application_ms().min(loaded_ms),
             application_cores: if self.is_parallel { f64::INFINITY } else { 1.0 },
         }
     }
@@ -356,7 +343,7 @@ impl<'a> Model<'a> {
         self.setting("patience_ms").unwrap_or(smr_consensus::Config::default().patience_ms) as f64
     }
 
-    fn setting(&self, name: &str) -> Option<u64> {
+    pub(super) fn setting(&self, name: &str) -> Option<u64> {
         let kept = || self.facts.existing.as_ref()?.blueprint.settings.as_ref();
         self.description.settings.as_ref().or_else(kept)?.get(name).copied()
     }

@@ -8,11 +8,13 @@ use smr_predict::layout::{Odds, YEAR_MS};
 use smr_predict::placement::numbered;
 
 use super::forecast::{CONTRACT_ODDS, Forecast, Model, Shape, USUAL_ODDS};
+use super::program::{Basis, Capacity};
 use super::rent::{self, Rent};
 use super::search::{PLACES_MAX, Search};
 use super::sites::Sites;
 use super::{Facts, assumptions};
 use crate::blueprint::Blueprint;
+use crate::cost::ProgramCost;
 use crate::description::Description;
 use crate::place::ZoneName;
 use crate::units::MINUTE_MS;
@@ -41,6 +43,12 @@ pub struct Prediction {
     pub latency_after_failover_ms: f64,
     /// Under full load. The plan uses at most half of it.
     pub throughput_per_s: Estimate,
+    /// The same if all commands have one verb of `cost`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub throughput_by_verb_per_s: BTreeMap<String, Estimate>,
+    /// The measurement of the program from which throughput and cores follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cost: Option<ProgramCost>,
     /// None if the service survives no failure.
     pub failover_ms: Option<Estimate>,
     /// What each replica needs.
@@ -48,7 +56,7 @@ pub struct Prediction {
     pub memory_bytes: u64,
     /// Of all replicas for a month. None if no place has one.
     pub price: Option<f64>,
-    /// Facts from `smrcloud calibrate` that took the place of assumptions.
+    /// Measurements that took the place of assumptions.
     pub measured: Vec<String>,
     pub assumptions: Vec<Assumption>,
     pub runners_up: Vec<RunnerUp>,
@@ -117,7 +125,8 @@ pub fn predict(description: &Description, facts: &Facts, blueprint: &Blueprint) 
     let (group, pace) = model.timing(&shape, &chosen.spread);
     let by_clients =
         description.wishes.clients_in.iter().cloned().zip(model.latencies_ms(&group, &pace, &chosen.spread));
-    let cores = model.cores_needed(&shape, &chosen.spread);
+    let capacity = Capacity::of(model, blueprint)?;
+    let cores = capacity.cores();
     let has_prices = description.places.iter().any(|place| place.traits.price_cents.is_some());
     let (measured, assumptions) = assumptions::of(model, &chosen, cores);
     Some(Prediction {
@@ -128,7 +137,9 @@ pub fn predict(description: &Description, facts: &Facts, blueprint: &Blueprint) 
         latency_ms: chosen.latency_ms,
         latency_by_clients_ms: by_clients.collect(),
         latency_after_failover_ms: after_failover_ms(model, &shape, &chosen),
-        throughput_per_s: model.likely_per_s(&shape, &chosen.spread),
+        throughput_per_s: capacity.throughput_per_s(),
+        throughput_by_verb_per_s: capacity.by_verb_per_s(),
+        cost: Basis::of(description, facts).cost().cloned(),
         failover_ms: (chosen.faults > 0).then_some(chosen.failover_ms),
         cores,
         memory_bytes: model.memory_needed_bytes(),

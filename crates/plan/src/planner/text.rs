@@ -5,6 +5,7 @@ use smr_predict::Estimate;
 use super::forecast::round_ppb;
 use super::prediction::{Cause, Outage, Prediction, RunnerUp};
 use crate::blueprint::{Blueprint, Choice, first_part, hang};
+use crate::cost::{ProgramCost, Source};
 use crate::numbers::whole;
 use crate::units::MIB;
 use crate::wishes::{BILLION, Hazard};
@@ -61,6 +62,14 @@ impl Prediction {
             milliseconds(self.latency_after_failover_ms)
         );
         rows.push(("medians", clients.chain([after]).collect::<Vec<_>>().join("; ")));
+        rows.extend(self.cost.iter().flat_map(|cost| &cost.verbs).map(|(name, verb)| {
+            let (time, reads) = (
+                milliseconds(verb.processor_ns as f64 / 1e6),
+                if verb.reads_only { " and only reads" } else { "" },
+            );
+            let rate = rounded(self.throughput_by_verb_per_s[name].expected);
+            ("verb", format!("`{name}` costs {time}{reads}; {rate}/s without other verbs"))
+        }));
         rows.push(("each replica", format!("needs {}", self.size())));
         let causes =
             self.outage.iter().map(|it| format!("{} by {}", minutes(it.minutes_per_year), cause(it)));
@@ -76,6 +85,13 @@ impl Prediction {
         rows.extend(self.measured_row());
         rows.extend(self.assumptions.iter().map(|it| ("assumed", it.text.clone())));
         format!("Predicted, with ranges in brackets:\n\n{}", table(&rows))
+    }
+
+    /// The measured cost of the program and its consequences, in one sentence.
+    #[must_use]
+    pub fn of_cost(&self) -> Option<String> {
+        let rate = ranged(self.throughput_per_s, &|per_s| format!("{}/s", rounded(per_s)));
+        Some(format!("{}, so the plan predicts {rate}", cost_in_words(self.cost.as_ref()?)))
     }
 
     fn choice(&self, blueprint: &Blueprint) -> String {
@@ -152,6 +168,14 @@ impl Prediction {
     fn measured_row(&self) -> Option<Row> {
         (!self.measured.is_empty()).then(|| ("measured", self.measured.join(", ")))
     }
+}
+
+pub(super) fn cost_in_words(cost: &ProgramCost) -> String {
+    let commands = match cost.source {
+        Source::Fuzzing => "fuzzed",
+        Source::Commands => "your",
+    };
+    format!("{commands} commands cost {} under load", milliseconds(cost.demand(None).processor_ms()))
 }
 
 fn table(rows: &[Row]) -> String {

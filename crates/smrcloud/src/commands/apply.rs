@@ -34,16 +34,19 @@ pub(crate) struct Apply {
     #[arg(long, conflicts_with_all = ["dry_run", "yes"])]
     pub(super) withdraw: bool,
     #[command(flatten)]
+    pub(super) cost: super::cost::CostFlags,
+    #[command(flatten)]
     pub(super) size: super::size::Size,
 }
 
 impl Apply {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         self.size.check_unused()?;
-        let (known, blueprint) = up::asked(&self.description)?;
+        let (known, blueprint, mut planned) = up::asked(&self.description)?;
         let service = services::home()?.service(&blueprint.name);
         let turn = (!self.dry_run).then(|| await_turn(&service, output)).transpose()?;
         up::enter(&blueprint, known.is_none().then_some(&self.description))?;
+        let blueprint = up::measured(blueprint, planned.as_mut(), &self.cost, &self.description, output)?;
         if !self.withdraw && !self.dry_run {
             let places = services::places()?;
             let removed =
@@ -51,7 +54,7 @@ impl Apply {
             removed.map_err(|error| down::trouble(&error, error.help()))?;
         }
         if !self.withdraw && service.record().map_err(Trouble::new)?.is_none() {
-            return self.create(&blueprint, output);
+            return self.create(&blueprint, planned, output);
         }
         // A change may wait for long, and the next `apply` may withdraw it.
         drop(turn);
@@ -95,11 +98,16 @@ impl Apply {
         }
         let changes = change_plan(&record, &blueprint).map_err(Trouble::new)?;
         output.progress(&format!("{}\n", change_words::of_plan(&changes)))?;
-        services::runtime()?.block_on(up::run(&blueprint, &options, self.yes, output))
+        services::runtime()?.block_on(up::run(&blueprint, planned, &options, self.yes, output))
     }
 
     /// Deploys a new service as `up --detach` does.
-    fn create(&self, blueprint: &Blueprint, output: Output) -> Result<ExitCode, Trouble> {
+    fn create(
+        &self,
+        blueprint: &Blueprint,
+        planned: Option<plan::Planned>,
+        output: Output,
+    ) -> Result<ExitCode, Trouble> {
         let options = services::options(directory_of(&self.description))?;
         let options = DeployOptions { is_supervised: true, may_run: true, ..options };
         if !self.yes
@@ -118,7 +126,7 @@ impl Apply {
         let short = |blueprint| plan::short(blueprint, &self.description);
         if !self.dry_run {
             output.progress(&format!("{}\n", short(blueprint)))?;
-            return services::runtime()?.block_on(up::run(blueprint, &options, self.yes, output));
+            return services::runtime()?.block_on(up::run(blueprint, planned, &options, self.yes, output));
         }
         up::with_variables(&options, blueprint, None)?;
         let creates = &plan::completed(blueprint.clone(), &self.description)?;

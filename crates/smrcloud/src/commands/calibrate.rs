@@ -8,12 +8,12 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use smr_bench::{COMMANDS_BYTES_MAX, CommandFile, Fit};
 use smr_node::NodeStatus;
 use smr_plan::calibration::MeasuredApplication;
-use smr_plan::{Blueprint, Calibration, Description, Durability, Place};
+use smr_plan::{Blueprint, Calibration, Description, Durability, Fuzzing, Place};
 
 use self::report::Report;
+use super::cost::{self, CostFlags, Workload};
 use super::scratch_service::{Load, Run, Workshop, kv_blueprint};
 use super::{measure, plan};
 use crate::output::{Output, Trouble, fitted};
@@ -26,17 +26,16 @@ const APPLICATION: Load = Load { clients: 1, connections: 1, time: Duration::fro
 pub(crate) struct Calibrate {
     /// The service description.
     description: PathBuf,
-    /// Also measure the application, with the commands in this file. It has the form of `bench --commands`.
-    /// A temporary service executes them, and begins with an empty state.
-    #[arg(long, value_name = "FILE")]
-    commands: Option<PathBuf>,
+    #[command(flatten)]
+    cost: CostFlags,
 }
 
 impl Calibrate {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (_, description) = plan::read(&self.description)?;
         let file = self.file()?;
-        let trial = self.commands.as_ref().map(|path| Trial::of(&description, path, output)).transpose()?;
+        let blueprint = alone(&description);
+        let workload = self.cost.read(&blueprint, output)?;
         // Replicas of this machine store their data in the home, which may not exist yet.
         let home = services::home()?;
         let parent = home.path().ancestors().find(|dir| dir.is_dir()).unwrap_or(home.path());
@@ -56,13 +55,29 @@ impl Calibrate {
                 return Err(Trouble::new(failures.join("\n")).help("nothing was stored"));
             }
         }
-        if let Some(trial) = trial {
+        let is_measurable = cost::is_measurable(&description.application);
+        let measured = |command_ms, cost| MeasuredApplication {
+            described: description.application.clone(),
+            command_ms,
+            cost,
+        };
+        if let Some(workload) = workload {
             progress(output, "measuring the application");
+            let cost = is_measurable.then(|| workload.measure(&blueprint, &self.description, output));
+            let cost = cost.and_then(|cost| cost::or_warning(cost, output));
             let place = description.places.iter().find(|it| calibration.places.contains_key(&it.name));
-            match trial.measure(&workshop, input::directory_of(&self.description), place) {
-                Ok(application) => calibration.application = Some(application),
+            match (Trial { blueprint, workload }).lone_ms(
+                &workshop,
+                input::directory_of(&self.description),
+                place,
+            ) {
+                Ok(command_ms) => calibration.application = Some(measured(command_ms, cost)),
                 Err(why) => failures.push(format!("the application: {}", why.what())),
             }
+        } else if is_measurable && description.fuzz != Fuzzing::Off {
+            progress(output, "measuring the application with generated commands");
+            let cost = cost::or_warning(cost::fuzzed(&blueprint, &self.description, cost::TIME), output);
+            calibration.application = cost.map(|cost| measured(cost.demand(None).processor_ms(), Some(cost)));
         }
         workshop.check()?;
         calibration_file::write(&file, &calibration)?;
@@ -90,52 +105,45 @@ impl Calibrate {
     }
 }
 
-/// The user's application on one replica, and the commands for it.
+/// The user's application on one replica.
+fn alone(description: &Description) -> Blueprint {
+    let mut blueprint = kv_blueprint("solo");
+    blueprint.application = description.application.clone();
+    blueprint.rules = description.rules;
+    blueprint.is_confined = description.is_confined;
+    // The prediction adds the confirmation to the time of a command.
+    blueprint.is_unconfirmed = true;
+    blueprint.settings.clone_from(&description.settings);
+    blueprint
+}
+
+/// Times lone commands, for the predicted latency.
 struct Trial {
     blueprint: Blueprint,
-    commands: CommandFile,
+    workload: Workload,
 }
 
 impl Trial {
-    fn of(description: &Description, path: &Path, output: Output) -> Result<Trial, Trouble> {
-        let mut blueprint = kv_blueprint("solo");
-        blueprint.application = description.application.clone();
-        blueprint.rules = description.rules;
-        blueprint.is_confined = description.is_confined;
-        // The prediction adds the confirmation to the time of a command.
-        blueprint.is_unconfirmed = true;
-        blueprint.settings.clone_from(&description.settings);
-        let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
-        let fit = Fit { clients: APPLICATION.clients, command_bytes_max: blueprint.command_bytes_max() };
-        let commands = CommandFile::parse(&text, fit);
-        let commands = commands.map_err(|why| Trouble::new(format!("{}: {why}", path.display())))?;
-        commands.warning().inspect(|warning| output.warning(warning));
-        Ok(Trial { blueprint, commands })
-    }
-
     /// The costs of a protocol contain a write to `kv`, so only the time beyond that is the application's.
-    fn measure(
-        self,
-        workshop: &Workshop,
-        base: &Path,
-        place: Option<&Place>,
-    ) -> Result<MeasuredApplication, Trouble> {
-        let described = self.blueprint.application.clone();
+    fn lone_ms(self, workshop: &Workshop, base: &Path, place: Option<&Place>) -> Result<f64, Trouble> {
         let own_ms = self.execution_ms(workshop, base, place)?;
-        let kv = Trial { blueprint: kv_blueprint("solo"), commands: measure::writes() };
-        let command_ms = (own_ms - kv.execution_ms(workshop, base, place)?).max(0.0);
-        Ok(MeasuredApplication { described, command_ms })
+        let kv = Trial {
+            blueprint: kv_blueprint("solo"),
+            workload: Workload { setup: None, commands: measure::writes() },
+        };
+        Ok((own_ms - kv.execution_ms(workshop, base, place)?).max(0.0))
     }
 
     /// The mean time of a command. A place has the interpreter of the application; this machine may not.
     fn execution_ms(self, workshop: &Workshop, base: &Path, place: Option<&Place>) -> Result<f64, Trouble> {
-        let Trial { mut blueprint, commands } = self;
+        let Trial { mut blueprint, workload: Workload { setup, commands } } = self;
         blueprint.durability = Durability::Memory;
         // A limit of cores would count as time of the application.
         blueprint.places.extend(place.map(|place| Place { cores: None, ..place.clone() }));
         blueprint.spread.extend(place.map(|place| place.name.clone()));
-        let Run { before, after, .. } =
-            workshop.with_service(&blueprint, base, |service| service.run(commands, APPLICATION))?;
+        let Run { before, after, .. } = workshop.with_service(&blueprint, base, |service| {
+            service.run_after(setup.as_ref(), commands, APPLICATION)
+        })?;
         let executed = |replicas: &[NodeStatus]| {
             let verbs = replicas.iter().flat_map(|replica| replica.commands.verbs.values());
             verbs.fold((0.0, 0.0), |(count, us), verb| (count + verb.count as f64, us + verb.total_us as f64))

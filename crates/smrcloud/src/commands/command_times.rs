@@ -1,5 +1,7 @@
 //! The part of `smrcloud status` that shows where the time of commands goes.
 
+use smr_cloud::promises::Amount;
+use smr_cloud::status::CommandCost;
 use smr_node::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
 use smr_transport::untrusted::one_line;
 use smr_wire::ReplicaId;
@@ -30,6 +32,11 @@ pub(super) fn render(replica: ReplicaId, times: &CommandTimes) -> Vec<String> {
     lines
         .extend(times.most_contended().map(|table| format!("most contended table: {:.56}", one_line(table))));
     lines
+}
+
+pub(super) fn cost(CommandCost { planned_us, measured_us }: CommandCost) -> String {
+    let [planned, measured] = [planned_us, measured_us].map(Amount::Us);
+    format!("processor time: {measured} a command; planned for full load: {planned}")
 }
 
 fn bound(verb: &VerbTimes, percent: u8) -> String {

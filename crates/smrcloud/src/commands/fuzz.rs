@@ -108,7 +108,7 @@ impl Fuzz {
             News::Shrinking => bar.set_message("(shrinking a history)"),
         };
         let report =
-            Campaign::start(subject, self.seed, budget).and_then(|it| it.run(examples, &mut on_news));
+            Campaign::start(subject, self.seed, budget).and_then(|mut it| it.run(examples, &mut on_news));
         bar.finish_and_clear();
         if subject.is_cancelled() && report.iter().all(|report| report.findings.is_empty()) {
             return Err(Trouble::new(format!("interrupted after {} commands", bar.position())));

@@ -13,6 +13,7 @@ use smr_plan::{
 };
 
 use super::atomicity;
+use super::cost::CostFlags;
 use crate::arguments::own_name;
 use crate::calibration_file::{self, cores};
 use crate::output::{Output, Trouble};
@@ -26,6 +27,8 @@ pub(crate) struct Plan {
     #[arg(long)]
     pub(super) why: bool,
     #[command(flatten)]
+    pub(super) cost: CostFlags,
+    #[command(flatten)]
     pub(super) size: super::size::Size,
 }
 
@@ -37,21 +40,22 @@ struct Shown {
 }
 
 /// A blueprint, and the input of the planner that made it.
-struct Planned {
+pub(super) struct Planned {
     description: Description,
     facts: Facts,
-    blueprint: Blueprint,
+    pub(super) blueprint: Blueprint,
 }
 
 impl Plan {
     pub(super) fn of(description: PathBuf) -> Plan {
-        Plan { description, why: false, size: Default::default() }
+        Plan { description, why: false, cost: Default::default(), size: Default::default() }
     }
 
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         self.size.check_unused()?;
-        let Planned { description, facts, blueprint } =
-            Planned::of(&self.description, read(&self.description)?, Atomicity::Atomic)?;
+        let mut planned = Planned::of(&self.description, read(&self.description)?, Atomicity::Atomic)?;
+        planned.measure(&self.cost, &self.description, output)?;
+        let Planned { description, facts, blueprint } = planned;
         let blueprint = completed(blueprint, &self.description)?;
         let shown = Shown { prediction: smr_plan::predict(&description, &facts, &blueprint), blueprint };
         output.result(&shown, |Shown { blueprint, prediction }| match prediction {
@@ -120,7 +124,7 @@ fn missing_program(application: &Application, description: &Path) -> Option<Stri
 
 /// Reads a service description and plans it for this machine.
 pub(crate) fn blueprint(description: &Path) -> Result<Blueprint, Trouble> {
-    Ok(Planned::of(description, read(description)?, Atomicity::NotAtomic)?.blueprint)
+    Ok(Planned::read(description)?.blueprint)
 }
 
 /// As [`blueprint`], for the `old` service at the places of a description that was [`read`]. A wish that
@@ -154,6 +158,36 @@ pub(super) fn for_recovery(
 }
 
 impl Planned {
+    pub(super) fn read(file: &Path) -> Result<Planned, Trouble> {
+        Planned::of(file, read(file)?, Atomicity::NotAtomic)
+    }
+
+    /// Adds the cost of the user's commands, if the flags name any. It changes no choice.
+    pub(super) fn measure(&mut self, flags: &CostFlags, file: &Path, output: Output) -> Result<(), Trouble> {
+        let Some(cost) = flags.measure(&self.blueprint, file, output)? else { return Ok(()) };
+        let outdated = self.load_warning();
+        self.blueprint.warnings.retain(|warning| Some(warning) != outdated.as_ref());
+        (self.facts.cost, self.blueprint.cost) = (Some(cost.clone()), Some(cost));
+        self.blueprint.warnings.extend(self.load_warning());
+        Ok(())
+    }
+
+    /// The prediction from the cost of the program that was just deployed, and the warning of its load.
+    pub(super) fn after_deployment(mut self) -> (Option<String>, Option<String>) {
+        if let Some(Record { blueprint, drained, fuzzed_cost, .. }) = existing(&self.blueprint.name) {
+            (self.facts.existing, self.facts.fuzzed_cost) =
+                (Some(Existing { blueprint, drained }), fuzzed_cost);
+        }
+        let is_measured = self.blueprint.cost.is_some() || self.facts.fuzzed_cost.is_some();
+        let prediction =
+            is_measured.then(|| smr_plan::predict(&self.description, &self.facts, &self.blueprint));
+        (prediction.flatten().and_then(|it| it.of_cost()), self.load_warning())
+    }
+
+    fn load_warning(&self) -> Option<String> {
+        smr_plan::planner::load_warning(&self.description, &self.facts, &self.blueprint)
+    }
+
     /// A program that cannot be asked counts as `unknown`. It may not be built yet, which only a plan allows.
     fn of(
         file: &Path,
@@ -161,9 +195,12 @@ impl Planned {
         unknown: Atomicity,
     ) -> Result<Planned, Trouble> {
         let calibration = calibration_file::read(file, &description)?;
-        let existing = existing(&description.name)
+        let record = existing(&description.name);
+        let fuzzed_cost = record.as_ref().and_then(|record| record.fuzzed_cost.clone());
+        let existing = record
             .map(|record| Existing { blueprint: record.wanted_blueprint().clone(), drained: record.drained });
-        let mut facts = Facts { memory_bytes: memory_bytes(), existing, calibration, ..facts(cores()) };
+        let mut facts =
+            Facts { memory_bytes: memory_bytes(), existing, calibration, fuzzed_cost, ..facts(cores()) };
         let mut planned = smr_plan::plan(&description, &facts);
         if planned.is_err()
             && asked(&description, &facts, file)?.map(|asked| asked.unwrap_or(unknown))

@@ -98,7 +98,7 @@ impl Restore {
             );
         }
         drop(backup);
-        let code = services::runtime()?.block_on(up::run(&blueprint, &options, false, output))?;
+        let code = services::runtime()?.block_on(up::run(&blueprint, None, &options, false, output))?;
         output.note(&if keeps_key {
             format!(
                 "\n{name} has its old service key: clients keep their descriptor, if they reach an address in it."

@@ -55,7 +55,7 @@ impl Rollback {
             true => format!("{name} has the application of release {to} already"),
             false => format!("{name} returns from release {from} to release {to}"),
         })?;
-        services::runtime()?.block_on(up::run(blueprint, options, false, output))
+        services::runtime()?.block_on(up::run(blueprint, None, options, false, output))
     }
 }
 

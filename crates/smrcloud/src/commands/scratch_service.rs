@@ -100,9 +100,19 @@ impl Workshop {
 
 impl ScratchService<'_> {
     pub(super) fn run(&self, commands: CommandFile, load: Load) -> Result<Run, Trouble> {
+        self.run_after(None, commands, load)
+    }
+
+    pub(super) fn run_after(
+        &self,
+        setup: Option<&CommandFile>,
+        commands: CommandFile,
+        load: Load,
+    ) -> Result<Run, Trouble> {
         let clients = bench::clients(load.clients, Some(load.connections), None)?;
         let run = CommandRun::new(&self.descriptor, clients, commands).map_err(Trouble::new)?;
         run.await_sessions().map_err(Trouble::new)?;
+        setup.map_or(Ok(()), |setup| run.prepare(setup)).map_err(Trouble::new)?;
         let send = |time| {
             self.workshop.check()?;
             let report = run.measure("", time, &|| ());

@@ -168,6 +168,7 @@ fn render(
         rights,
         state: size,
         backups,
+        cost,
         promises,
         consumers,
         streams,
@@ -266,6 +267,7 @@ fn render(
             .find(|lines| !lines.is_empty())
             .unwrap_or_default(),
     );
+    lines.extend(cost.map(command_times::cost));
     lines.extend(promise_words::render(promises));
     lines.extend(group.advice.iter().map(|advice| format!("\n{advice}")));
     lines.join("\n")

@@ -8,7 +8,7 @@ use std::path::Path;
 use smr_app::builtin;
 use smr_cloud::Subjects;
 use smr_fuzz::{Sources, Subject};
-use smr_plan::Application;
+use smr_plan::{Application, Blueprint};
 use tempfile::TempDir;
 
 use super::plan;
@@ -34,6 +34,10 @@ impl Builds {
         };
         let mut blueprint = plan::blueprint(description)?;
         blueprint.rules = rules.stated().or(blueprint.rules);
+        Builds::described(&blueprint, description)
+    }
+
+    pub(super) fn described(blueprint: &Blueprint, description: &Path) -> Result<Builds, Trouble> {
         if let Application::Builtin(name) = &blueprint.application {
             let mut sources = Sources::default();
             sources
@@ -47,7 +51,7 @@ impl Builds {
             .tempdir()
             .map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;
         let (home, options) = (services::home()?, services::options(directory_of(description))?);
-        let packs = services::runtime()?.block_on(Subjects::of(&home, &blueprint, &options, scratch.path()));
+        let packs = services::runtime()?.block_on(Subjects::of(&home, blueprint, &options, scratch.path()));
         let packs = packs.map_err(Trouble::new)?;
         Ok(Builds { all: packs.all.clone(), _packs: Some((packs, scratch)) })
     }

@@ -20,6 +20,8 @@ use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 
+use super::cost::CostFlags;
+use super::plan::Planned;
 use super::rehearsal::{self, ConsentFlags};
 use super::self_test::SelfTest;
 use super::{atomicity, deployment_words, down, older_supervisor, plan, supervise};
@@ -72,18 +74,21 @@ pub(crate) struct Up {
     #[arg(long)]
     pub(super) tpm: Option<Device>,
     #[command(flatten)]
+    pub(super) cost: CostFlags,
+    #[command(flatten)]
     pub(super) size: super::size::Size,
 }
 
 impl Up {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         self.size.check_unused()?;
-        let (known, blueprint) = asked(&self.description)?;
+        let (known, blueprint, mut planned) = asked(&self.description)?;
         enter(&blueprint, known.is_none().then_some(&self.description))?;
         if self.tpm.is_some() && blueprint.trusted_hardware != Some(TrustedHardware::Tpm) {
             return Err(Trouble::new("--tpm would not be used: this service does not count on a TPM")
                 .help("leave it out, or say trusted_hardware = \"tpm\" in [wish]"));
         }
+        let blueprint = measured(blueprint, planned.as_mut(), &self.cost, &self.description, output)?;
         if known.is_none() {
             output.progress(&format!("{}\n", plan::short(&blueprint, &self.description)))?;
         }
@@ -109,7 +114,7 @@ impl Up {
         if self.dry_run {
             return dry_run(&blueprint, &options, output);
         }
-        services::runtime()?.block_on(run(&blueprint, &options, self.yes, output))
+        services::runtime()?.block_on(run(&blueprint, planned, &options, self.yes, output))
     }
 }
 
@@ -134,18 +139,33 @@ fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Re
 
 /// The service that an argument asks for: the one in a description, or an existing one as it is. Then the
 /// record is the first result, and a change that was interrupted resumes.
-pub(super) fn asked(argument: &Path) -> Result<(Option<Record>, Blueprint), Trouble> {
+pub(super) fn asked(argument: &Path) -> Result<(Option<Record>, Blueprint, Option<Planned>), Trouble> {
     let known = services::known(argument)?;
+    let mut planned = None;
     let blueprint = match &known {
         Some(Record { change: Some(change), .. }) => change.blueprint.clone(),
         Some(record) => record.blueprint.clone(),
-        None => plan::blueprint(argument)?,
+        None => planned.insert(Planned::read(argument)?).blueprint.clone(),
     };
     // An existing service starts also while its folder for backups is out of reach.
     if let Some(why) = known.is_none().then(|| super::scheduled_backup::obstacle(&blueprint)).flatten() {
         return Err(Trouble::new(why).help("correct that, or the description; nothing was changed"));
     }
-    Ok((known, blueprint))
+    Ok((known, blueprint, planned))
+}
+
+/// The blueprint with the cost of the user's commands. The program needs the variables of [`enter`].
+pub(super) fn measured(
+    blueprint: Blueprint,
+    planned: Option<&mut Planned>,
+    flags: &CostFlags,
+    description: &Path,
+    output: Output,
+) -> Result<Blueprint, Trouble> {
+    match planned {
+        Some(planned) => planned.measure(flags, description, output).map(|()| planned.blueprint.clone()),
+        None => flags.check_unused().map(|()| blueprint),
+    }
 }
 
 /// Gives this process the variables of the service, but for those that its shell sets.
@@ -196,6 +216,7 @@ fn follow_variables(
 
 pub(super) async fn run(
     blueprint: &Blueprint,
+    planned: Option<Planned>,
     options: &DeployOptions,
     allows_less: bool,
     output: Output,
@@ -245,6 +266,10 @@ pub(super) async fn run(
     }
     // Only now is it certain which program runs: a release can fail.
     atomicity::running_warning(&blueprint.name).await.iter().for_each(|warning| output.warning(warning));
+    let (predicted, overload) =
+        planned.filter(|_| deployed.unchanged.is_none()).map(Planned::after_deployment).unwrap_or_default();
+    predicted.iter().for_each(|text| log.progress(&fitted(text)));
+    overload.iter().for_each(|warning| output.warning(warning));
     let self_test = SelfTest::run(&home.service(&blueprint.name), &deployed.descriptor, &stop).await;
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
     // A service that ran before, with this program, does not end with this command.

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::processes::deployed::{Deployed, PAXOS, PBFT, signal};
-use crate::processes::until_by;
+use crate::processes::{example, until_by};
 
 fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("a directory");
@@ -57,6 +57,20 @@ fn a_damaged_calibration_stops_a_plan_and_an_unreachable_place_is_named() {
         assert!(ended.status.code() == Some(1) && said.contains(reason), "{said}");
     }
     assert_eq!((names(home).len(), fs::read_to_string(file).expect("text").as_str()), (2, "{"));
+}
+
+#[test]
+#[ignore = "starts real processes; .ci/run runs it"]
+fn a_plan_has_the_cost_that_up_has_measured() {
+    let deployed = Deployed::described(PAXOS);
+    let (file, program) =
+        (deployed.description(), format!("program = {:?}\nfuzz = 'required'", example("wallets")));
+    fs::write(&file, fs::read_to_string(&file).expect("text").replace("builtin = \"kv\"", &program))
+        .expect("a file");
+    let source = || json(&deployed.run(&["plan", &file, "--json"]))["prediction"]["cost"]["source"].clone();
+    assert!(source().is_null());
+    deployed.up_again();
+    assert_eq!(source(), "fuzzing");
 }
 
 /// Prints the rows of the table of predictions in `docs/performance.md`.

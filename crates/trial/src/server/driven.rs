@@ -67,6 +67,9 @@ impl DrivenHost {
                 encoded(&release::check_reversed(&*self.host, &current, &reversed))
             }
             Request::Rehearse(state) => encoded(&self.rehearse(state)),
+            Request::OnlyReads(command) => {
+                encoded(&Ok(self.host.readable().is_some_and(|host| host.only_reads(&command))))
+            }
             Request::Migrations => encoded(&Ok(release::migrations(&*self.host))),
         }
     }

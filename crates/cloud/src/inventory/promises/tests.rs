@@ -61,7 +61,7 @@ impl Case {
     }
 }
 
-const IDLE: Work = Work { commands_per_s: 0, command_us: None, turned_away_percent: 0 };
+const IDLE: Work = Work { commands_per_s: 0, command_us: None, processor_us: None, turned_away_percent: 0 };
 
 #[test]
 fn no_promise_is_kept_without_a_measurement() {
@@ -194,6 +194,16 @@ fn load_is_broken_by_more_commands_and_by_requests_that_are_turned_away() {
     case.replicas = healthy;
     case.now = case.now.plus_ms(2 * MINUTE_MS);
     assert_eq!(case.verdict(), Unmeasured, "the supervisor is gone");
+}
+
+#[test]
+fn load_is_broken_by_commands_that_cost_too_much_for_it() {
+    let mut case = Case::wishing(|wishes| wishes.load_per_s = Some(2000));
+    case.record.blueprint.application = smr_plan::Application::Program("a".to_owned());
+    case.work([400, 400, 400, 9000], |us| Work { processor_us: Some(us), ..IDLE });
+    assert_eq!(case.verdict(), Kept, "one core still carries it");
+    case.work([3000; 4], |us| Work { processor_us: Some(us), ..IDLE });
+    case.assert_broken(Remedy::Calibrate, "costs 3 ms");
 }
 
 #[test]

@@ -2,17 +2,20 @@
 
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
 use smr_cloud::pack::upload::export;
 use smr_ledger::{Operation, Sha256};
 use smr_offer::documents::{Plan, Submission, Uploaded};
-use smr_plan::Application;
-use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, name_in, with_name};
+use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, lacks_cost, name_in, with_name};
+use smr_plan::{Application, Blueprint, Description, ProgramCost};
 use ureq::http::Method;
 
+use super::super::cost::{self, CostFlags};
 use super::super::rehearsal::ConsentFlags;
+use super::super::scratch_service::kv_blueprint;
 use super::super::size::{Size, bytes_in_words, cores_in_words};
 use super::super::{apply, plan, up};
 use super::{At, path, refuse_flags};
@@ -20,7 +23,10 @@ use crate::arguments::own_name;
 use crate::client_key::ClientKey;
 use crate::offer::{Payload, client_key_file};
 use crate::output::{Trouble, fitted};
-use crate::{input, services};
+use crate::{calibration_file, input, services};
+
+/// Cores come in powers of two, so a short measurement suffices.
+const COST_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Serialize)]
 struct Ready {
@@ -30,7 +36,10 @@ struct Ready {
 
 impl At<'_> {
     pub(super) fn plan(&self, arguments: &plan::Plan) -> Result<ExitCode, Trouble> {
-        self.show_plan(&self.submission(&arguments.description, &arguments.size)?, arguments.why)
+        self.show_plan(
+            &self.submission(&arguments.description, &arguments.size, &arguments.cost)?,
+            arguments.why,
+        )
     }
 
     pub(super) fn up(&self, up: &up::Up) -> Result<ExitCode, Trouble> {
@@ -43,9 +52,10 @@ impl At<'_> {
             ("--tpm", up.tpm.is_some()),
         ])?;
         if let Some(name) = name_of_service(&up.description).filter(|_| !up.size.is_stated() && !up.dry_run) {
+            up.cost.check_unused()?;
             return self.ready(self.operate(&Method::POST, &path(name, "/start")?, &Payload::Nothing)?);
         }
-        let submission = self.submission(&up.description, &up.size)?;
+        let submission = self.submission(&up.description, &up.size, &up.cost)?;
         self.submit(
             &up.description,
             Submission {
@@ -59,7 +69,7 @@ impl At<'_> {
 
     pub(super) fn apply(&self, apply: &apply::Apply) -> Result<ExitCode, Trouble> {
         refuse_flags([("--withdraw", apply.withdraw)])?;
-        let submission = self.submission(&apply.description, &apply.size)?;
+        let submission = self.submission(&apply.description, &apply.size, &apply.cost)?;
         if apply.dry_run {
             return self.show_plan(&submission, false);
         }
@@ -71,7 +81,7 @@ impl At<'_> {
     }
 
     /// That of a description without its upload, or the last one of the service with this name.
-    fn submission(&self, argument: &Path, size: &Size) -> Result<Submission, Trouble> {
+    fn submission(&self, argument: &Path, size: &Size, flags: &CostFlags) -> Result<Submission, Trouble> {
         let submission = match name_of_service(argument) {
             Some(name) => {
                 let last: Submission = self.offer.get(&path(name, "/submission")?)?;
@@ -92,7 +102,14 @@ impl At<'_> {
                 }
             }
         };
+        let cost = match measurable(argument, &submission) {
+            Some(program) => {
+                flags.measure(&program, argument, self.output)?.or_else(|| calibrated(argument, &submission))
+            }
+            None => flags.check_unused().map(|()| None)?,
+        };
         Ok(Submission {
+            cost,
             millicores: size.cores.or(submission.millicores),
             memory_bytes: size.memory.or(submission.memory_bytes),
             client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
@@ -100,15 +117,36 @@ impl At<'_> {
         })
     }
 
+    /// A server of release 0.3.0 knows no `cost`, so the submission loses it there.
+    fn planned(&self, submission: &mut Submission) -> Result<Plan, Trouble> {
+        let ask = |submission: &Submission| self.offer.ask(&Method::POST, "plans", &Payload::of(submission));
+        match ask(submission) {
+            Err(why) if why.what().contains("unknown field `cost`") => {
+                self.output.warning("the server is too old to plan with the cost of the program");
+                submission.cost = None;
+                ask(submission)
+            }
+            plan => plan,
+        }
+    }
+
     fn show_plan(&self, submission: &Submission, shows_reasons: bool) -> Result<ExitCode, Trouble> {
-        let plan: Plan = self.offer.ask(&Method::POST, "plans", &Payload::of(submission))?;
+        let plan = self.planned(&mut submission.clone())?;
         self.output
             .result(&plan, |plan| words(if shows_reasons { &plan.details } else { &plan.summary }, plan))?;
         Ok(ExitCode::SUCCESS)
     }
 
     fn submit(&self, argument: &Path, mut submission: Submission) -> Result<ExitCode, Trouble> {
-        let plan: Plan = self.offer.ask(&Method::POST, "plans", &Payload::of(&submission))?;
+        // The server fuzzes the program only after it has reserved the cores.
+        if submission.cost.is_none()
+            && submission.millicores.is_none()
+            && lacks_cost(&submission.description)
+            && let Some(program) = measurable(argument, &submission)
+        {
+            submission.cost = cost::or_warning(cost::fuzzed(&program, argument, COST_TIME), self.output);
+        }
+        let plan = self.planned(&mut submission)?;
         self.output.progress(&format!("{}\n", words(&plan.summary, &plan)))?;
         if let Some(application) =
             name_of_service(argument).map_or_else(|| application_in(&submission.description), |_| None)
@@ -146,6 +184,19 @@ impl At<'_> {
         written.map_err(|lost| lost.but(format!("{name} is ready")))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// The program of a description on this machine. Only the server can read the other sections.
+fn measurable(argument: &Path, submission: &Submission) -> Option<Blueprint> {
+    let application = application_in(&submission.description).filter(|_| name_of_service(argument).is_none());
+    let mut blueprint = kv_blueprint("solo");
+    blueprint.application = application.filter(cost::is_measurable)?;
+    Some(blueprint)
+}
+
+fn calibrated(file: &Path, submission: &Submission) -> Option<ProgramCost> {
+    let description = Description::parse(&submission.description, "", &[]).ok()?;
+    calibration_file::read(file, &description).ok()?.application?.cost
 }
 
 fn with_consent(submission: Submission, flags: ConsentFlags) -> Submission {

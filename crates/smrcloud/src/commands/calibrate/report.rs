@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde::Serialize;
-use smr_plan::{Application, Calibration, Description};
+use smr_plan::{Application, Calibration, Description, ProgramCost};
 use smr_predict::capacity::{CLIENTS, CONNECTIONS, Machine};
 
 use crate::arguments::own_name;
@@ -23,8 +23,9 @@ impl Report {
     pub(super) fn render(&self, description: &Description, path: &Path) -> String {
         let mut parts = vec![self.machines(), self.round_trips()];
         let application =
-            |ms| format!("The application takes {ms:.3} ms more for a command than `kv` for a write.");
+            |ms| format!("The application takes {ms:.3} ms more for a lone command than `kv` for a write.");
         parts.extend(self.calibration.command_ms().map(application));
+        parts.extend(self.calibration.cost().map(verbs));
         let (smrcloud, name) = (own_name(), &description.name);
         let (file, path) = (&self.file, path.display());
         parts.push(format!("Stored in {file}. This uses it:\n  {smrcloud} plan {path}"));
@@ -68,4 +69,12 @@ impl Report {
         });
         lines.collect::<Vec<_>>().join("\n")
     }
+}
+
+fn verbs(cost: &ProgramCost) -> String {
+    let rows = cost.verbs.iter().map(|(name, verb)| {
+        let (ms, reads) = (verb.processor_ns as f64 / 1e6, if verb.reads_only { "  only reads" } else { "" });
+        format!("\n{name:<20.20}{:>8}{ms:>16.3}{reads}", verb.weight)
+    });
+    [format!("{:<20}{:>8}{:>16}", "verb", "weight", "under load, ms")].into_iter().chain(rows).collect()
 }
