@@ -19,6 +19,11 @@ use crate::numbers::whole;
 /// More cores are not proposed once a replica reaches this share of the most that it ever can.
 const SATURATED: f64 = 0.8;
 
+/// Replicas spend more on a command than a trial does. For the verbs of the shop in Go and their mix, they
+/// took 1.1 to 1.8 times as long. Generated commands get no such factor: their keys collide, and their run is
+/// short, so they are too dear already.
+const IN_SERVICE: f64 = 1.4;
+
 /// The program on the replicas of one blueprint.
 pub(super) struct Capacity<'a> {
     model: &'a Model<'a>,
@@ -67,7 +72,9 @@ impl<'a> Capacity<'a> {
     }
 
     pub(super) fn by_verb_per_s(&self) -> BTreeMap<String, Estimate> {
-        let alone = |verb: &VerbCost| self.planned_per_s(Demand::of([verb].into_iter(), self.readers));
+        let alone = |verb: &VerbCost| {
+            self.planned_per_s(self.basis.in_service(Demand::of([verb].into_iter(), self.readers)))
+        };
         let verbs = self.basis.cost().into_iter().flat_map(|cost| &cost.verbs);
         verbs.map(|(name, verb)| (name.clone(), alone(verb))).collect()
     }
@@ -197,9 +204,14 @@ impl<'a> Basis<'a> {
         self.cost().filter(|cost| cost.source == Source::Commands)
     }
 
+    fn in_service(self, tried: Demand) -> Demand {
+        let factor = if self.of_commands().is_some() { IN_SERVICE } else { 1.0 };
+        Demand { log_ms: factor * tried.log_ms, reads_ms: factor * tried.reads_ms, ..tried }
+    }
+
     pub(super) fn demand(self, readers: Option<u16>) -> Demand {
         match self {
-            Basis::Measured(cost) => cost.demand(readers),
+            Basis::Measured(cost) => self.in_service(cost.demand(readers)),
             Basis::Mean { ms } | Basis::Usual(Language { command_ms: ms, .. }) => Demand::uniform(ms),
             Basis::Builtin => Demand::uniform(0.0),
         }
@@ -280,7 +292,7 @@ mod tests {
     #[test]
     fn cores_follow_the_cost_and_a_load_beyond_them_is_a_warning() {
         let with = |application, us| {
-            let (blueprint, prediction) = with_facts(application, "", measured(Source::Commands, us));
+            let (blueprint, prediction) = with_facts(application, "", measured(Source::Fuzzing, us));
             (whole(prediction.cores), warns(&blueprint))
         };
         assert_eq!([300, 1500, 6000].map(|us| with(GO, us)), [(2, false), (8, false), (32, true)]);
