@@ -78,9 +78,9 @@ impl CostMeter {
 
     /// A refusal is cheap. So it searches for commands that succeed, and then repeats only those.
     pub(crate) fn generated(mut self, generator: &mut Generator, time: Duration) -> Option<ProgramCost> {
-        let end = Instant::now() + time;
         // The slots before an error still count.
-        let _ = self.search(generator, time / 2).and_then(|found| self.repeat(&found, end));
+        let _ =
+            self.search(generator, time / 2).and_then(|found| self.repeat(&found, Instant::now() + time / 2));
         self.finish(Source::Fuzzing, |_| Some(1))
     }
 
@@ -113,7 +113,7 @@ impl CostMeter {
     fn repeat(&mut self, found: &[Found], end: Instant) -> Result<(), TrialError> {
         while !found.is_empty() && Instant::now() < end {
             self.stopwatch.reset()?;
-            for Found { verb, commands } in found.iter().take_while(|_| Instant::now() < end) {
+            for Found { verb, commands } in found {
                 self.measure(verb, commands, end)?;
             }
         }

@@ -84,7 +84,10 @@ impl<'a> Capacity<'a> {
         let load_per_s = self.model.description.wishes.load_per_s.unwrap_or(0) as f64;
         let (wanted, largest) = (load_per_s / UTILISATION_MAX, CORES[CORES.len() - 1]);
         let reaching = |per_s| CORES.into_iter().find(|cores| self.with_cores_per_s(*cores) >= per_s);
-        let cores = reaching(wanted).or_else(|| reaching(SATURATED * self.with_cores_per_s(largest)));
+        // A program that fills its cores needs another one for the host and the protocol.
+        let with_host = CORES.into_iter().find(|cores| *cores > self.program_cores).unwrap_or(0.0);
+        let most = || Some(reaching(SATURATED * self.with_cores_per_s(largest))?.max(with_host));
+        let cores = reaching(wanted).or_else(most);
         cores.unwrap_or(largest).max(self.model.cores_needed(&self.shape, &self.spread))
     }
 
@@ -296,7 +299,7 @@ mod tests {
             (whole(prediction.cores), warns(&blueprint))
         };
         assert_eq!([300, 1500, 6000].map(|us| with(GO, us)), [(2, false), (8, false), (32, true)]);
-        assert!(matches!(with("command = ['./a.py']", 6000), (..=2, true)), "it cannot use more");
+        assert_eq!(with("command = ['./a.py']", 6000), (2, true), "it cannot use more");
     }
 
     #[test]
