@@ -28,8 +28,13 @@ export function local<Value>(work: () => Value): Value {
 export function agreed<Value>(origin: Origin, work: () => Value): Value {
   if (!RULES.isDeterministic) return work();
   // A process may have several copies of the SDK. The hooks belong to the one that runs the application.
-  Object.assign(hooks, OWN_HOOKS);
+  if (hooks.local !== OWN_HOOKS.local) Object.assign(hooks, OWN_HOOKS);
   return current.run(new Agreed(origin), work);
+}
+
+/** @internal The run whose handler has started the current work, if the release is deterministic. */
+export function currentRun(): Origin["run"] {
+  return current.getStore()?.origin.run;
 }
 
 /** @internal Libraries wrap the console to add times and ids. Those must not use up the values of a run. */
@@ -48,7 +53,11 @@ const OWN_HOOKS: typeof hooks = {
 
 interface Origin {
   start: Pick<Start, "nowMs" | "seed">;
-  run?: { readonly isOver: boolean; readonly turn: number | undefined };
+  run?: {
+    readonly isOver: boolean;
+    readonly turn: number | undefined;
+    adopt(reason: unknown): (() => void) | undefined;
+  };
   key?: Uint8Array;
 }
 
@@ -59,7 +68,7 @@ class Agreed implements Sources {
   #ids: Random | undefined;
   #isImporting: boolean | undefined;
 
-  constructor(private readonly origin: Origin) {
+  constructor(readonly origin: Origin) {
     this.#nowMs = Number(origin.start.nowMs);
   }
 

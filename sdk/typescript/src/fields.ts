@@ -43,7 +43,14 @@ export function fieldOf(value: unknown, key: PropertyKey): unknown {
 export function plainCopy(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plainCopy);
   if (!isPlain(value)) return value;
-  return Object.fromEntries(Object.entries(value as Fields).map(([key, each]) => [key, plainCopy(each)]));
+  const copy: Fields = {};
+  for (const key of Object.keys(value as Fields)) {
+    // An assignment to `__proto__` would set the prototype.
+    if (key in copy)
+      Object.defineProperty(copy, key, { enumerable: true, writable: true, configurable: true });
+    copy[key] = plainCopy((value as Fields)[key]);
+  }
+  return copy;
 }
 
 /** The value that `JSON.stringify` writes in place of this one. */

@@ -6,9 +6,9 @@ import type { Connection, Receive } from "./connection.js";
 import { FromHost } from "./generated/smrcloud/v1/application.js";
 
 const LENGTH_BYTES = 4;
+const READ_BYTES = 2 ** 16;
 
 export function connect(address: string, receive: Receive): Connection {
-  const socket = open(address);
   let wasAccepted = false;
   let reason: string | undefined;
 
@@ -18,7 +18,7 @@ export function connect(address: string, receive: Receive): Connection {
     if (message.snapshot ?? message.restore) setImmediate(receive, message);
     else receive(message);
   };
-  socket.on("data", splitFrames(onFrame));
+  const socket = open(address, splitFrames(onFrame));
   socket.on("connect", () => (wasAccepted = true));
   socket.on("error", (error) => (reason = error.message));
   socket.on("end", () => socket.destroy());
@@ -57,8 +57,12 @@ function endOfFrame(bytes: Buffer): number {
   return LENGTH_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32BE());
 }
 
-function open(address: string): Socket {
-  if (address.startsWith("unix:")) return createConnection({ path: address.slice("unix:".length) });
+/** The event `data` would allocate a large buffer for each read. */
+function open(address: string, onChunk: (chunk: Buffer) => void): Socket {
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
+  const callback = (length: number) => (onChunk(Buffer.from(buffer.subarray(0, length))), true);
+  const onread = { buffer, callback };
+  if (address.startsWith("unix:")) return createConnection({ path: address.slice("unix:".length), onread });
   const [host, port] = address.split(":");
-  return createConnection({ host, port: Number(port), noDelay: true });
+  return createConnection({ host, port: Number(port), noDelay: true, onread });
 }

@@ -29,6 +29,8 @@ export class Run {
   #results = 0;
   /** Whether the handler has continued beside a request. */
   #hasBranches = false;
+  /** Errors of branches that the handler has not awaited yet. */
+  #unhandled: Set<{ reason: unknown }> | undefined;
 
   constructor(id: bigint, outbox: Outbox, onOver: () => void) {
     this.#id = id;
@@ -109,6 +111,14 @@ export class Run {
     }
   }
 
+  /** Lets the error of a branch end the command at its return, unless the result is called before that. */
+  adopt(reason: unknown): (() => void) | undefined {
+    if (!this.#hasBranches) return undefined;
+    const rejection = { reason };
+    const all = (this.#unhandled ??= new Set()).add(rejection);
+    return () => all.delete(rejection);
+  }
+
   abort(): void {
     this.#close("aborted");
   }
@@ -125,7 +135,9 @@ export class Run {
     if (!this.#mayAct()) return;
     const [forgotten] = this.#requests;
     if (forgotten) this.#operations.length = forgotten.index + 1;
-    this.#end(forgotten ? failureOf(overlap()) : end);
+    const [unhandled] = this.#unhandled ?? [];
+    if (unhandled) this.#endByError(unhandled.reason);
+    else this.#end(forgotten ? failureOf(overlap()) : end);
   }
 
   #mayAct(): boolean {
@@ -144,12 +156,16 @@ export class Run {
 
   /** Returns false if the step does not fit into a message. The command has failed then. */
   #send(count: number, fields: Partial<Step>): boolean {
+    // Steps of one shape are encoded faster.
+    const { reply, result, converted, failure, failureType = "", wantsEarlier } = fields;
+    const [run, operations] = [this.#id, this.#operations.splice(0, count)];
     try {
-      const operations = this.#operations.splice(0, count);
-      this.#outbox.send({ steps: [{ run: this.#id, operations, failureType: "", ...fields }] });
+      this.#outbox.send({
+        steps: [{ run, operations, reply, result, converted, failure, failureType, wantsEarlier }],
+      });
       return true;
     } catch (error) {
-      this.#outbox.send({ steps: [{ run: this.#id, operations: [], ...failureOf(error) }] });
+      this.#outbox.send({ steps: [{ run, operations: [], ...failureOf(error) }] });
       this.#close("aborted");
       return false;
     }

@@ -36,5 +36,11 @@ app.command("outrun", async (ctx) => {
   });
   await items.get(ctx, "b");
 });
+app.command("stray HOW", async (ctx, how) => {
+  const failing = items.get(ctx, "a").then(() => Promise.reject(new Refusal("no")));
+  await items.get(ctx, "a");
+  await items.get(ctx, "b");
+  if (how === "caught") await failing.catch(() => undefined);
+});
 
 await app.run();
