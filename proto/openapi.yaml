@@ -242,7 +242,7 @@ components:
     Receipt:
       name: Idempotency-Receipt
       in: header
-      description: That header of the answer to a call that will never be repeated. It shortens the time of that call's key.
+      description: That header of the answer to a call whose key will never be used again. It shortens the time of that call's key.
       schema: { type: string }
     Stream: { name: stream, in: path, required: true, schema: { type: string, maxLength: 64 } }
     Consumer: { name: consumer, in: path, required: true, schema: { type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$" } }

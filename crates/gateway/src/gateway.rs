@@ -163,7 +163,7 @@ impl Gateway {
         if state.keys.copy(returned.key).is_some() {
             state.keys.forget(returned.key);
         }
-        state.receipts.add(returned);
+        state.receipts.add(returned, self.began.elapsed());
     }
 
     pub(crate) fn load(&self) -> Load {
@@ -254,7 +254,7 @@ impl Gateway {
 
     /// They share the session of a `write`, so they open no further one, and take no read into the log.
     fn send_receipts(self: &Arc<Self>, state: &mut State, write: &[u8]) {
-        if let Some(batch) = state.receipts.take(self.limit.load(Ordering::Relaxed))
+        if let Some(batch) = state.receipts.take(self.limit.load(Ordering::Relaxed), self.began.elapsed())
             && let Some(place) = state.windows.take(write)
         {
             let gateway = Arc::clone(self);

@@ -26,6 +26,9 @@ const BATCH: usize = 32;
 /// Most that wait for a write. Older ones give way, and their keys keep their time.
 const WAITING_MAX: usize = 32 * BATCH;
 
+/// An older one could meet another call that has its key again.
+const AGE_MAX: Duration = Duration::from_secs(5);
+
 /// The receipt of a call with this deadline. `None` stands for a read, whose key the service does not have.
 pub(crate) fn receipt(key: Key, deadline: Option<Duration>) -> HeaderValue {
     let kept_ms = deadline.map_or(0, |it| u32::try_from((it + MARGIN).as_millis()).unwrap_or(u32::MAX));
@@ -38,22 +41,23 @@ pub(crate) fn returned(headers: &HeaderMap) -> Option<Acknowledgement> {
     borsh::from_slice(&hex::decode(headers.get(RECEIPT)?).ok()?).ok()
 }
 
-/// The acknowledgements that wait to be sent.
+/// The acknowledgements that wait to be sent, each with the time of its arrival. The newest comes first.
 #[derive(Default)]
-pub(crate) struct Receipts(VecDeque<Acknowledgement>);
+pub(crate) struct Receipts(VecDeque<(Duration, Acknowledgement)>);
 
 impl Receipts {
-    pub(crate) fn add(&mut self, returned: Acknowledgement) {
+    pub(crate) fn add(&mut self, returned: Acknowledgement, now: Duration) {
         if returned.kept_ms > 0 {
-            self.0.push_front(returned);
+            self.0.push_front((now, returned));
             self.0.truncate(WAITING_MAX);
         }
     }
 
     /// A full batch for a service with this `command_bytes_max`.
-    pub(crate) fn take(&mut self, bytes_max: u32) -> Option<Vec<Acknowledgement>> {
-        let count = BATCH.min(bytes_max as usize / smr_wire::encoded_len(self.0.front()?));
-        (1..=self.0.len()).contains(&count).then(|| self.0.drain(..count).collect())
+    pub(crate) fn take(&mut self, bytes_max: u32, now: Duration) -> Option<Vec<Acknowledgement>> {
+        while self.0.pop_back_if(|(arrived, _)| *arrived + AGE_MAX < now).is_some() {}
+        let count = BATCH.min(bytes_max as usize / smr_wire::encoded_len(&self.0.front()?.1));
+        (1..=self.0.len()).contains(&count).then(|| self.0.drain(..count).map(|(_, it)| it).collect())
     }
 }
 
@@ -69,10 +73,17 @@ mod tests {
     fn receipts_of_writes_outlast_their_deadline_and_leave_in_batches_that_fit_a_command() {
         let (mut receipts, key) = (Receipts::default(), Key::of(b"a"));
         for deadline in [None, Some(Duration::from_secs(30))].repeat(BATCH + 3) {
-            receipts.add(of(receipt(key, deadline)).unwrap());
+            receipts.add(of(receipt(key, deadline)).unwrap(), Duration::ZERO);
         }
-        assert_eq!(receipts.take(1 << 20), Some(vec![Acknowledgement { key, kept_ms: 35_000 }; BATCH]));
-        assert_eq!([1 << 20, 1, 100].map(|max| receipts.take(max).map(|it| it.len())), [None, None, Some(2)]);
+        assert_eq!(
+            receipts.take(1 << 20, AGE_MAX),
+            Some(vec![Acknowledgement { key, kept_ms: 35_000 }; BATCH])
+        );
+        assert_eq!(
+            [1 << 20, 1, 100].map(|max| receipts.take(max, AGE_MAX).map(|it| it.len())),
+            [None, None, Some(2)]
+        );
+        assert_eq!(receipts.take(50, 2 * AGE_MAX), None);
     }
 
     #[test]

@@ -9,6 +9,9 @@
 //!
 //! A read without a slot runs on its contact, and each session prefers another one. So a busy verb of such
 //! reads takes a further session while half of all are idle. Writes would only get smaller batches by that.
+//!
+//! A read that shares its request with a write enters the log. So reads and writes share a session last, and
+//! each kind leaves one to the other.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +26,9 @@ pub(crate) const SESSIONS: usize = 8;
 /// The share of one verb.
 const VERB_SESSIONS_MAX: usize = SESSIONS / 2;
 
-/// Commands in progress from which a session is busy. Fewer would make batches smaller.
-const BUSY: usize = 48;
+/// Reads in progress from which a session is busy. Fewer would make batches smaller. Writes occupy the other
+/// replicas too, so each one adds to this number, up to twice as much.
+const BUSY: usize = 32;
 
 /// Most verbs that are known to read. Beyond that, they are learnt again.
 const READING_MAX: usize = 1024;
@@ -54,17 +58,24 @@ impl Windows {
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.all.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
         let is_read = self.reading.get(&verb).is_some_and(|left| *left > 0);
-        let has_spare =
-            is_read && self.all.iter().filter(|window| window.pending.is_empty()).count() > SESSIONS / 2;
-        let rank = |window: &Window| match window.pending.len() {
-            _ if !is_own(window) => Rank::Other { used: u64::from(WINDOW) - window.room() },
-            pending @ BUSY.. if has_spare => Rank::Busy { pending },
-            pending => Rank::Own { pending },
+        let idle = self.all.iter().filter(|window| window.pending.is_empty()).count();
+        let of_other_kind =
+            |window: &Window| if is_read { window.pending.len() - window.reads } else { window.reads };
+        let others: usize = self.all.iter().map(of_other_kind).sum();
+        let is_last_reserved = idle == 1 && others == 0 && !self.reading.is_empty();
+        let is_busy = |pending| is_read && idle > SESSIONS / 2 && pending >= BUSY + others.min(BUSY);
+        let rank = |window: &Window| match (window.pending.len(), u64::from(WINDOW) - window.room()) {
+            (_, used) if of_other_kind(window) > 0 && !is_own(window) => Rank::OtherKind { used },
+            (0, used) if is_last_reserved => Rank::OtherKind { used },
+            (_, used) if !is_own(window) => Rank::OtherVerb { used },
+            (pending, _) if is_busy(pending) => Rank::Busy { pending },
+            (pending, _) => Rank::Own { pending },
         };
         let windows = self.all.iter_mut().enumerate();
         let (session, window) = windows
             .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
             .min_by_key(|(_, window)| rank(window))?;
+        window.reads += usize::from(is_read);
         Some(Place { session, is_read, position: window.push(verb), verb, seen: self.seen })
     }
 
@@ -81,7 +92,9 @@ impl Windows {
     }
 
     pub(crate) fn release(&mut self, place: Place) {
-        self.all[place.session].pending.remove(&place.position);
+        let window = &mut self.all[place.session];
+        window.pending.remove(&place.position);
+        window.reads -= usize::from(place.is_read);
     }
 
     pub(crate) fn pending(&self) -> usize {
@@ -104,14 +117,17 @@ pub(crate) struct Place {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Own { pending: usize },
-    Other { used: u64 },
+    OtherVerb { used: u64 },
     Busy { pending: usize },
+    OtherKind { used: u64 },
 }
 
 #[derive(Default)]
 struct Window {
     next: u64,
     pending: BTreeMap<u64, Pending>,
+    /// Of the `pending`.
+    reads: usize,
 }
 
 struct Pending {
@@ -178,6 +194,21 @@ mod tests {
             (1..count).for_each(|_| _ = windows.take(verb.as_bytes()).unwrap());
         }
         assert_eq!(windows.all.map(|window| window.pending.len() / BUSY), [2, 2, 2, 2, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn reads_and_writes_of_many_verbs_share_no_session() {
+        for kinds in [["read", "write"], ["write", "read"]] {
+            let mut windows = Windows::default();
+            let verbs = |kind| (0..3 * SESSIONS).map(move |number| format!("{kind}{number}").into_bytes());
+            for verb in verbs("read") {
+                let place = windows.take(&verb).unwrap();
+                windows.note_reply(place, Slot(0));
+                windows.release(place);
+            }
+            kinds.repeat(2).into_iter().flat_map(verbs).for_each(|verb| _ = windows.take(&verb).unwrap());
+            assert!(windows.all.iter().all(|window| [0, window.pending.len()].contains(&window.reads)));
+        }
     }
 
     #[test]
