@@ -89,8 +89,7 @@ impl Atomic {
                 Access::Write
             };
             let run = declared::execute(application, context, command);
-            let may_draw = access == Access::Write && context.behaviour() >= Behaviour::V0_4_0;
-            let commits = may_draw.then(|| Arc::clone(&self.commits));
+            let commits = (context.behaviour() >= Behaviour::V0_4_0).then(|| Arc::clone(&self.commits));
             Some((access, Transaction::attempt(access, context.now(), commits, run).await))
         };
         // A client's command was checked before it began. A timer may need no room without declaring so.

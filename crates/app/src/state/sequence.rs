@@ -21,13 +21,13 @@ impl Sequence {
         Sequence { counter }
     }
 
-    /// Draws a number. That counts as a write.
+    /// Draws a number.
     ///
     /// # Panics
-    /// After `u64::MAX`.
+    /// In an atomic command that is declared to only read, and after `u64::MAX`.
     pub async fn next(&self) -> u64 {
         let stripes = self.counter.table().stripes();
-        let Some(commits) = stripes.transaction().and_then(|it| it.commits.clone()) else {
+        let Some(commits) = stripes.transaction().and_then(|it| it.lock_of_draws()) else {
             return self.counter.add(1).await.expect(EXHAUSTED);
         };
         let _commits = commits.lock().await;

@@ -48,7 +48,7 @@ pub(crate) struct Transaction {
     now: Timestamp,
     snapshot: Option<Arc<Stored>>,
     /// The lock under which it draws from sequences. Without it, they behave as counters.
-    pub(super) commits: Option<Arc<smr_uds::Mutex<()>>>,
+    commits: Option<Arc<smr_uds::Mutex<()>>>,
     /// Only the task of the command uses it.
     progress: Mutex<Progress>,
 }
@@ -182,6 +182,13 @@ impl Transaction {
     /// The transaction of the command that this thread polls.
     pub(crate) fn current() -> Option<Arc<Transaction>> {
         CURRENT.with_borrow(Clone::clone)
+    }
+
+    /// # Panics
+    /// If the command only reads. No key lock protects a sequence, so its number would depend on timing.
+    pub(super) fn lock_of_draws(&self) -> Option<Arc<smr_uds::Mutex<()>>> {
+        assert!(self.access == Access::Write, "the command is declared to only read, but it drew a number");
+        self.commits.clone()
     }
 
     /// Starts another command at the commit.

@@ -342,7 +342,7 @@ fn a_sequence_causes_no_deadlock_and_gives_no_number_twice() {
     assert_eq!(bench.slot(&["draw; add 1 1", "add 1 1; draw"]), ["1", "2"]);
     assert_eq!(bench.attempts(), 2);
     assert_eq!(bench.slot(&["draw; refuse"]), ["error: refused"]);
-    assert!(bench.slot(&["read 1; draw"])[0].contains("declared to only read"));
+    assert_eq!(bench.slot(&["read 1; draw; refuse"]), ["Panicked"]);
     let mut restored = side_by_side();
     restored.restore(bench.slot, bench.checkpoint());
     assert_eq!(restored.slot(&["draw; draw"]), ["4 5"]);
