@@ -8,7 +8,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 use serde::de::Error as _;
-use serde_json::ser::Formatter;
+use serde_json::ser::{CompactFormatter, Formatter};
 use serde_json::{Error, Serializer, Value};
 use smr_app::host::JsonNumbers;
 use smr_app::state::VALUE_BYTES_MAX;
@@ -23,6 +23,12 @@ pub use value::Json;
 pub fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
     if numbers == JsonNumbers::Rounded {
         return rewrite(text, Rounded);
+    }
+    if text.len() <= VALUE_BYTES_MAX
+        && tokens(text).filter(|token| is_number(token)).all(number::is_short_integer)
+        && let Ok(stored) = rewrite(text, CompactFormatter)
+    {
+        return Ok(stored);
     }
     let (indexed, exact) = Exact::extract(text, &mut NumberBytes::default())?;
     rewrite(&indexed, exact)
@@ -53,13 +59,10 @@ struct Exact(Vec<String>);
 
 impl Exact {
     /// Returns `text` with the index of each number in its place, and the numbers.
-    fn extract(mut text: &[u8], bytes: &mut NumberBytes) -> Result<(Vec<u8>, Exact), Error> {
+    fn extract(text: &[u8], bytes: &mut NumberBytes) -> Result<(Vec<u8>, Exact), Error> {
         let (mut indexed, mut numbers) = (Vec::with_capacity(text.len()), Vec::new());
-        while let Some(first) = text.first() {
-            let is_number = matches!(first, b'-' | b'0'..=b'9');
-            let token;
-            (token, text) = text.split_at(if is_number { number_length(text) } else { other_length(text) });
-            if !is_number {
+        for token in tokens(text) {
+            if !is_number(token) {
                 indexed.extend(token);
                 continue;
             }
@@ -84,6 +87,17 @@ impl Formatter for Exact {
     fn write_u64<W: Write + ?Sized>(&mut self, writer: &mut W, index: u64) -> io::Result<()> {
         writer.write_all(self.get(Some(index)).as_bytes())
     }
+}
+
+/// Numbers, strings, and single other bytes.
+fn tokens(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        text.split_off(..if is_number(text) { number_length(text) } else { other_length(text) })
+    })
+}
+
+fn is_number(token: &[u8]) -> bool {
+    matches!(token.first(), Some(b'-' | b'0'..=b'9'))
 }
 
 fn number_length(text: &[u8]) -> usize {

@@ -15,6 +15,9 @@ pub(super) enum BadNumber {
 
 /// `token` without an exponent, without needless zeros, and without the sign of zero.
 pub(super) fn canonical(token: &[u8]) -> Result<String, BadNumber> {
+    if is_short_integer(token) {
+        return Ok(String::from_utf8_lossy(token).into_owned());
+    }
     let Parts { sign, whole, fraction, exponent } = Parts::parse(token).ok_or(BadNumber::Malformed)?;
     let all = [whole, fraction].concat();
     let digits = all.trim_matches('0');
@@ -33,6 +36,14 @@ pub(super) fn canonical(token: &[u8]) -> Result<String, BadNumber> {
     };
     let is_short = plain.bytes().filter(u8::is_ascii_digit).count() <= NUMBER_DIGITS_MAX;
     is_short.then(|| [sign, &plain].concat()).ok_or(BadNumber::TooLong)
+}
+
+/// Such a number has its stored form already, and fits into an `i64`.
+pub(super) fn is_short_integer(token: &[u8]) -> bool {
+    match token.strip_prefix(b"-").unwrap_or(token) {
+        [b'1'..=b'9', rest @ ..] => rest.len() < 18 && rest.iter().all(u8::is_ascii_digit),
+        _ => token == b"0",
+    }
 }
 
 /// Compares two numbers in their stored form.
