@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::description::FaultModel;
+
 /// A record and a submission contain all verbs, so these two bound their sizes.
 pub const VERBS_MAX: usize = 128;
 pub const VERB_CHARS_MAX: usize = 64;
@@ -70,6 +72,11 @@ impl ProgramCost {
             .then_some(())
             .ok_or(BadCost)
     }
+}
+
+/// Whether one replica answers the reads of a program whose results are confirmed.
+pub(crate) fn allows_snapshots(against: FaultModel, ordered_reads: Option<u64>) -> bool {
+    against == FaultModel::Crash && ordered_reads != Some(1)
 }
 
 /// Whether a cost may have a verb of this name.

@@ -145,13 +145,15 @@ fn is_between_programs(diagnosis: &Diagnosis) -> bool {
 }
 
 /// The counters of a replica at one look. A faulty replica may report any, so no arithmetic may overflow.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     at_ms: u64,
     commands: u64,
     commands_us: u64,
     processor_us: u64,
     slots: u64,
+    /// Of clients, in slots. `commands` also has timers, and reads on a snapshot.
+    ordered: u64,
     reads: u64,
     taken: u64,
     turned_away: u64,
@@ -167,6 +169,7 @@ impl Counts {
             commands_us: verbs().map(|verb| verb.total_us).fold(0, u64::saturating_add),
             processor_us: status.family_cpu_us,
             slots: status.decided.0,
+            ordered: counter("commands_executed"),
             reads: counter("reads_at_rest"),
             taken: counter("requests"),
             turned_away: counter("requests_turned_away"),
@@ -182,13 +185,12 @@ fn work(counts: &VecDeque<Counts>) -> Option<Work> {
     let requests = turned_away.saturating_add(more(|counts| counts.taken));
     let used_us = more(|counts| counts.processor_us);
     let is_busy = used_us / ms >= BUSY_MILLICORES_MIN;
-    let in_slot =
-        commands.saturating_sub(more(|counts| counts.reads)).checked_div(more(|counts| counts.slots));
+    let in_slot = more(|counts| counts.ordered).checked_div(more(|counts| counts.slots));
     let is_typical = |us: &u64| is_busy && (in_slot >= Some(SLOT_COMMANDS_MIN) || *us >= LONG_COMMAND_US);
     Some(Work {
         processor_us: used_us.checked_div(commands).filter(is_typical),
         commands_per_s: commands
-            .saturating_add(more(|counts| counts.reads))
+            .max(more(|counts| counts.ordered).saturating_add(more(|counts| counts.reads)))
             .saturating_mul(SECOND_MS)
             .div_ceil(ms),
         command_us: more(|counts| counts.commands_us).checked_div(commands),
@@ -291,20 +293,20 @@ mod tests {
         assert_eq!(gap("..     "), 6, "it still hangs");
     }
 
+    fn after_10_s(counts: Counts) -> Work {
+        work(&[Counts::default(), Counts { at_ms: 10_000, ..counts }].into()).expect("it is long enough")
+    }
+
+    #[test]
+    fn a_read_counts_once_whether_or_not_its_verb_is_timed() {
+        let load = |commands| after_10_s(Counts { commands, ordered: 100, reads: 900, ..Counts::default() });
+        assert_eq!([100, 1000].map(|commands| load(commands).commands_per_s), [100; 2]);
+    }
+
     #[test]
     fn the_processor_time_of_an_idle_replica_or_of_lone_short_commands_does_not_count() {
         let cost = |(commands, slots, processor_us)| {
-            let first = Counts {
-                at_ms: 0,
-                commands: 0,
-                commands_us: 0,
-                processor_us: 0,
-                slots: 0,
-                reads: 0,
-                taken: 0,
-                turned_away: 0,
-            };
-            work(&[first, Counts { at_ms: 10_000, commands, slots, processor_us, ..first }].into())?
+            after_10_s(Counts { commands, ordered: commands, slots, processor_us, ..Counts::default() })
                 .processor_us
         };
         let runs = [(1, 1, 50_000), (5000, 5000, 5_000_000), (5000, 100, 5_000_000), (500, 500, 5_000_000)];

@@ -211,6 +211,8 @@ impl Evidence<'_> {
     /// Advice if commands cost so much more than planned that the load would not fit. A replica without a
     /// limit counts as having one core.
     fn excess_cost(&self, promised_per_s: u64) -> Option<String> {
+        // Otherwise the plan may rest on a calibration that the record does not have.
+        self.record.blueprint.cost.as_ref().or(self.record.fuzzed_cost.as_ref())?;
         let (demand, places) = (self.record.demand()?, &self.record.blueprint.places);
         let cores =
             places.iter().filter_map(|place| Some(place.cores?.most())).reduce(f64::min).unwrap_or(1.0);

@@ -6,12 +6,12 @@ use smr_consensus::profile::Profile;
 use smr_predict::Estimate;
 use smr_predict::capacity::{Costs, Work};
 use smr_predict::distance::IN_ZONE_MS;
-use smr_predict::latency::{Group, Pace};
+use smr_predict::latency::{Answering, Group, Pace};
 use smr_predict::layout::{Level, Odds, YEAR_MS};
 
 use super::sites::{Sites, failures_per_year, repair_ms};
 use super::{Facts, confirmation};
-use crate::cost::Source;
+use crate::cost::{Source, allows_snapshots};
 use crate::description::{Description, FaultModel};
 use crate::numbers::whole;
 use crate::place::{Cores, PlaceName};
@@ -324,7 +324,12 @@ impl<'a> Model<'a> {
     fn work(&self, shape: &Shape, site: usize) -> Work {
         // Under load, commands share the messages to their process.
         let loaded = self.facts.calibration.cost().filter(|cost| cost.source == Source::Commands);
-        let demand = loaded.map(|cost| cost.demand(Some(shape.protocol.replicas(shape.faults))));
+        let readers = || {
+            let is_confirmed = confirmation::answering(self.description) == Answering::Confirmed;
+            (is_confirmed && allows_snapshots(shape.against, self.setting("ordered_reads")))
+                .then(|| shape.protocol.replicas(shape.faults) - shape.faults)
+        };
+        let demand = loaded.map(|cost| cost.demand(readers()));
         let loaded_ms = demand.map_or(f64::INFINITY, |it| it.processor_ms() + it.idle_ms);
         Work {
             costs: shape.costs[site],

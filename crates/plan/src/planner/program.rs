@@ -12,8 +12,8 @@ use super::Facts;
 use super::forecast::{CORES, CORES_ASSUMED, Model, Shape, UTILISATION_MAX};
 use super::sites::Sites;
 use crate::blueprint::Blueprint;
-use crate::cost::{Demand, ProgramCost, Source, VerbCost};
-use crate::description::{Application, Description, FaultModel};
+use crate::cost::{Demand, ProgramCost, Source, VerbCost, allows_snapshots};
+use crate::description::{Application, Description};
 use crate::numbers::whole;
 
 /// More cores are not proposed once a replica reaches this share of the most that it ever can.
@@ -151,7 +151,7 @@ impl Blueprint {
 
     /// The replicas that share the reads while f are down. On one machine, the others get their cores.
     fn readers(&self, ordered_reads: Option<u64>) -> Option<u16> {
-        let has_snapshots = self.against == FaultModel::Crash && self.confirms() && ordered_reads != Some(1);
+        let has_snapshots = self.confirms() && allows_snapshots(self.against, ordered_reads);
         has_snapshots.then(|| if self.is_trial() { self.replicas } else { self.replicas - self.faults })
     }
 }

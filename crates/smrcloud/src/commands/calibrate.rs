@@ -10,11 +10,11 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use smr_node::NodeStatus;
 use smr_plan::calibration::MeasuredApplication;
-use smr_plan::{Blueprint, Calibration, Description, Durability, Fuzzing, Place};
+use smr_plan::{Blueprint, Calibration, Durability, Fuzzing, Place};
 
 use self::report::Report;
 use super::cost::{self, CostFlags, Workload};
-use super::scratch_service::{Load, Run, Workshop, kv_blueprint};
+use super::scratch_service::{Load, Run, Workshop, alone, kv_blueprint};
 use super::{measure, plan};
 use crate::output::{Output, Trouble, fitted};
 use crate::{calibration_file, input, services};
@@ -103,18 +103,6 @@ impl Calibrate {
         tempfile::tempfile_in(input::directory_of(&file)).map_err(unwritable)?;
         Ok(file)
     }
-}
-
-/// The user's application on one replica.
-fn alone(description: &Description) -> Blueprint {
-    let mut blueprint = kv_blueprint("solo");
-    blueprint.application = description.application.clone();
-    blueprint.rules = description.rules;
-    blueprint.is_confined = description.is_confined;
-    // The prediction adds the confirmation to the time of a command.
-    blueprint.is_unconfirmed = true;
-    blueprint.settings.clone_from(&description.settings);
-    blueprint
 }
 
 /// Times lone commands, for the predicted latency.

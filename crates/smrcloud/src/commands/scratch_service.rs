@@ -146,3 +146,18 @@ pub(super) fn kv_blueprint(protocol: &str) -> Blueprint {
     let description = Description::parse(&text, "", &["kv"]).expect("a valid description");
     smr_plan::plan(&description, &plan::facts(cores())).expect("it has no wish that could be refused")
 }
+
+/// The user's application on one replica.
+pub(super) fn alone(description: &Description) -> Blueprint {
+    let mut blueprint = kv_blueprint("solo");
+    blueprint.application = description.application.clone();
+    blueprint.rules = description.rules;
+    blueprint.is_confined = description.is_confined;
+    // The prediction adds the confirmation to the time of a command.
+    blueprint.is_unconfirmed = true;
+    blueprint.settings.clone_from(&description.settings);
+    if let Some(scheduler) = &description.scheduler {
+        (blueprint.scheduler, blueprint.is_scheduler_planned) = (scheduler.clone(), false);
+    }
+    blueprint
+}

@@ -200,6 +200,11 @@ fn load_is_broken_by_more_commands_and_by_requests_that_are_turned_away() {
 fn load_is_broken_by_commands_that_cost_too_much_for_it() {
     let mut case = Case::wishing(|wishes| wishes.load_per_s = Some(2000));
     case.record.blueprint.application = smr_plan::Application::Program("a".to_owned());
+    case.work([3000; 4], |us| Work { processor_us: Some(us), ..IDLE });
+    assert_eq!(case.verdict(), Kept, "the planned cost is only assumed");
+    let verb = serde_json::json!({ "weight": 1, "processor_ns": 30_000, "idle_ns": 0, "reads_only": false });
+    let cost = serde_json::json!({ "source": "fuzzing", "atomic": true, "verbs": { "put": verb } });
+    case.record.fuzzed_cost = serde_json::from_value(cost).unwrap();
     case.work([400, 400, 400, 9000], |us| Work { processor_us: Some(us), ..IDLE });
     assert_eq!(case.verdict(), Kept, "one core still carries it");
     case.work([3000; 4], |us| Work { processor_us: Some(us), ..IDLE });

@@ -15,7 +15,7 @@ use ureq::http::Method;
 
 use super::super::cost::{self, CostFlags};
 use super::super::rehearsal::ConsentFlags;
-use super::super::scratch_service::kv_blueprint;
+use super::super::scratch_service::{alone, kv_blueprint};
 use super::super::size::{Size, bytes_in_words, cores_in_words};
 use super::super::{apply, plan, up};
 use super::{At, path, refuse_flags};
@@ -102,15 +102,25 @@ impl At<'_> {
                 }
             }
         };
+        let millicores = size.cores.or(submission.millicores);
         let cost = match measurable(argument, &submission) {
             Some(program) => {
-                flags.measure(&program, argument, self.output)?.or_else(|| calibrated(argument, &submission))
+                match flags
+                    .measure(&program, argument, self.output)?
+                    .or_else(|| calibrated(argument, &submission))
+                {
+                    // The server fuzzes the program only after it has reserved the cores.
+                    None if millicores.is_none() && lacks_cost(&submission.description) => {
+                        cost::or_warning(cost::fuzzed(&program, argument, COST_TIME), self.output)
+                    }
+                    known => known,
+                }
             }
             None => flags.check_unused().map(|()| None)?,
         };
         Ok(Submission {
             cost,
-            millicores: size.cores.or(submission.millicores),
+            millicores,
             memory_bytes: size.memory.or(submission.memory_bytes),
             client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
             ..submission
@@ -138,14 +148,6 @@ impl At<'_> {
     }
 
     fn submit(&self, argument: &Path, mut submission: Submission) -> Result<ExitCode, Trouble> {
-        // The server fuzzes the program only after it has reserved the cores.
-        if submission.cost.is_none()
-            && submission.millicores.is_none()
-            && lacks_cost(&submission.description)
-            && let Some(program) = measurable(argument, &submission)
-        {
-            submission.cost = cost::or_warning(cost::fuzzed(&program, argument, COST_TIME), self.output);
-        }
         let plan = self.planned(&mut submission)?;
         self.output.progress(&format!("{}\n", words(&plan.summary, &plan)))?;
         if let Some(application) =
@@ -186,10 +188,12 @@ impl At<'_> {
     }
 }
 
-/// The program of a description on this machine. Only the server can read the other sections.
+/// The program of a description on this machine. Its wishes may name places that only the server knows.
 fn measurable(argument: &Path, submission: &Submission) -> Option<Blueprint> {
     let application = application_in(&submission.description).filter(|_| name_of_service(argument).is_none());
-    let mut blueprint = kv_blueprint("solo");
+    let description = Description::parse(&submission.description, "", &[]);
+    let mut blueprint = description.map_or_else(|_| kv_blueprint("solo"), |it| alone(&it));
+    blueprint.is_confined = false;
     blueprint.application = application.filter(cost::is_measurable)?;
     Some(blueprint)
 }
