@@ -59,13 +59,13 @@ impl CommandRun {
     /// Sends each command of `setup` once.
     ///
     /// # Errors
-    /// A command has a fault, or no answer.
+    /// A command is refused, or has a fault or no answer.
     pub fn prepare(&self, setup: &CommandFile) -> Result<(), String> {
         let (answers, Sessions { runtime, clients, .. }) = (Answers::new(), &self.sessions);
         setup.once().try_for_each(|command| {
             match Outcome::of(runtime.block_on(answers.call(&clients[0], command, None))) {
-                Outcome::Fault(why) | Outcome::Unanswered(why) => Err(why),
-                Outcome::Done | Outcome::Refused(_) => Ok(()),
+                Outcome::Refused(why) | Outcome::Fault(why) | Outcome::Unanswered(why) => Err(why),
+                Outcome::Done => Ok(()),
             }
         })
     }

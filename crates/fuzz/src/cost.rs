@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use smr_app::CommandOutcome;
 use smr_plan::cost::{ProgramCost, Source, VERBS_MAX, VerbCost, is_verb};
 use smr_trial::{Printed, Stopwatch, Times, TrialError, Tried};
+use smr_wire::client::is_error;
 
 use crate::generator::Generator;
-use crate::history::{Call, Step};
+use crate::history::{Call, Step, shown};
 use crate::lab::{Lab, Subject, host_command, success};
 
 /// The commands of a full slot.
@@ -35,7 +37,7 @@ impl CostMeter {
     /// has run. Also returns the verbs that never succeeded.
     ///
     /// # Errors
-    /// The program does not start, a command fails, or the deadline has passed.
+    /// The program does not start, a command fails, the setup is refused, or the deadline has passed.
     pub fn of_commands<'a>(
         subject: &Subject,
         setup: impl Iterator<Item = Vec<u8>>,
@@ -46,7 +48,14 @@ impl CostMeter {
         let mut lab = Lab::start(subject, Printed::Hidden, deadline)?;
         let mut meter = CostMeter::in_lab(&mut lab, deadline)?;
         for command in setup {
-            without_failure(&meter.execute(&[command])?.0)?;
+            let (tried, _) = meter.execute(std::slice::from_ref(&command))?;
+            without_failure(&tried)?;
+            if let Some(Some(CommandOutcome::Answer(reply))) = tried.outcomes.first()
+                && is_error(reply)
+            {
+                let (command, reply) = (shown(&command), shown(reply));
+                return Err(TrialError::Failed(format!("the setup command `{command}` is refused: {reply}")));
+            }
         }
         let (end, mut refused) = (Instant::now() + time, BTreeSet::from_iter(weights.keys().copied()));
         for (verb, commands) in slots {

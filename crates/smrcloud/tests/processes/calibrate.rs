@@ -71,6 +71,11 @@ fn a_plan_has_the_cost_that_up_has_measured() {
     assert!(source().is_null());
     deployed.up_again();
     assert_eq!(source(), "fuzzing");
+
+    let typo = format!("{file}.txt");
+    fs::write(&typo, "depsoit ann 1").expect("a file");
+    let refused = deployed.run(&["plan", &file, "--commands", &typo, "--setup", &typo]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("the setup command"), "{refused:?}");
 }
 
 /// Prints the rows of the table of predictions in `docs/performance.md`.
