@@ -1,4 +1,4 @@
-"""Checks a client against a scripted gateway: `clients.py CALLER...`. README.md describes the caller."""
+"""Checks a client against a scripted gateway: `clients.py [--receipts] CALLER...`. See README.md."""
 
 import json
 import socket
@@ -122,6 +122,10 @@ CASES = [
             ("a page that is not JSON", Answer(200, "<html>"), "unknown"),
         ]
     ),
+]
+
+# A client need not return receipts.
+RECEIPT_CASES = [
     Case("an answer may have a receipt", [replace(OK, receipt="a1")], "ok"),
     Case(
         "the next call returns a receipt",
@@ -230,11 +234,11 @@ def call(caller: "subprocess.Popen[str]", port: int, case: Case) -> str:
     return caller.stdout.readline().strip() or sys.exit(f"the caller ended in the case: {case.name}")
 
 
-def mistakes(caller: "subprocess.Popen[str]") -> list[str]:
+def mistakes(caller: "subprocess.Popen[str]", cases: list[Case]) -> list[str]:
     found = []
     with Gateway() as gateway:
         Thread(target=gateway.serve_forever, daemon=True).start()
-        for case in CASES:
+        for case in cases:
             for _ in range(case.times):
                 gateway.answers, gateway.requests = list(case.answers), []
                 if why := mistake(case, call(caller, gateway.server_port, case), gateway.requests):
@@ -248,16 +252,19 @@ def mistakes(caller: "subprocess.Popen[str]") -> list[str]:
 
 
 def main() -> None:
-    with subprocess.Popen(sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as caller:
+    command, cases = sys.argv[1:], CASES
+    if command[:1] == ["--receipts"]:
+        command, cases = command[1:], CASES + RECEIPT_CASES
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as caller:
         watchdog = Timer(TIMEOUT_S, caller.kill)
         watchdog.daemon = True
         watchdog.start()
-        found = mistakes(caller)
+        found = mistakes(caller, cases)
     if caller.returncode:
         found.append(f"the caller ended with {caller.returncode}")
     if found:
         sys.exit("\n".join(found))
-    print(f"the client passes {len(CASES) + 1} cases")
+    print(f"the client passes {len(cases) + 1} cases")
 
 
 if __name__ == "__main__":
