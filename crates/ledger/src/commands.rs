@@ -20,7 +20,7 @@ pub use queries::{
     Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
     ListServices, ListTokens, ListUsage, Load, Summary,
 };
-pub use submit::{AddUpload, CheckQuota, RemoveBackup, Submit};
+pub use submit::{AddUpload, Cancel, CheckQuota, RemoveBackup, Submit};
 
 use crate::refusal::{Reason, Refusal};
 use crate::state::Ledger;
@@ -68,6 +68,7 @@ commands! {
     Drain: Acting<Drain>,
     AddUpload: Acting<AddUpload>,
     Submit: Acting<Submit>,
+    Cancel: Acting<Cancel>,
     RemoveBackup: Acting<RemoveBackup>,
     Heartbeat: Heartbeat,
     Resign: Fenced<Resign>,

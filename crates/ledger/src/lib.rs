@@ -30,7 +30,7 @@ mod values;
 pub use audit::AuditEntry;
 pub use customer::{Backup, Caller, Quota, Role, StoredBackup, Terms, Token};
 pub use hour::Interval;
-pub use operation::{Operation, Outcome, Phase, ReleaseChoices, Rescue, Work};
+pub use operation::{Answer, Operation, Outcome, Phase, ReleaseChoices, Rescue, Work};
 pub use refusal::{Reason, Refusal};
 pub use replicated::Replicated;
 pub use room::{Capacity, Footprint, Place, Room};

@@ -14,6 +14,7 @@ const LINE_BYTES_MAX: usize = 500;
 /// With these limits an outcome fits into a command, even if JSON has to escape each of its bytes.
 const TEXT_BYTES_MAX: usize = 12 << 10;
 const WARNINGS_MAX: usize = 8;
+const WITH_ANSWER_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Work {
@@ -42,6 +43,11 @@ pub enum Work {
     /// An `Apply` or a `Rollback` with choices. A ledger of an earlier release refuses it, whereas it would
     /// ignore a further field.
     Release(Box<Work>, ReleaseChoices),
+    /// Any further change of a running service that needs no plan. Only the servers know its meaning.
+    Request {
+        name: String,
+        arguments: serde_json::Value,
+    },
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -73,8 +79,8 @@ pub struct Rescue {
 pub struct Operation {
     pub id: u64,
     pub service: Name,
-    /// `apply`, `restore`, `move`, `rollback`, `replace`, `start`, `stop`, `remove`, `backup`, `rescue` or
-    /// `rehearse`.
+    /// `apply`, `restore`, `move`, `rollback`, `replace`, `start`, `stop`, `remove`, `backup`, `rescue`,
+    /// `rehearse`, or the last word of another route that opens an operation.
     pub kind: String,
     pub phase: Phase,
     pub began_ms: u64,
@@ -89,6 +95,22 @@ pub struct Operation {
     /// The id of the backup that it has made.
     pub backup: Option<u64>,
     pub error: Option<String>,
+    /// What the command prints without `--at`. A list of operations lacks it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<Answer>,
+}
+
+/// The output of a command.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Answer {
+    /// With `--json`. It is JSON within a text, so that stored numbers keep all their digits.
+    pub document: String,
+    pub text: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The error after the output, if a part of the work is not done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfall: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
@@ -107,12 +129,46 @@ pub struct Outcome {
     pub report: Option<String>,
     /// The file of a backup, its bytes, and the blueprint of its service.
     pub backup: Option<(Sha256, u64, Sealed)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<Answer>,
+}
+
+impl Answer {
+    pub fn new(document: &impl Serialize, text: String) -> Answer {
+        Answer {
+            document: serde_json::to_string_pretty(document).expect("plain data"),
+            text,
+            ..Answer::default()
+        }
+    }
+}
+
+impl From<Answer> for Outcome {
+    fn from(Answer { document, text, warnings, shortfall }: Answer) -> Outcome {
+        let answer = Some(Answer { document, text, ..Answer::default() });
+        Outcome { error: shortfall, warnings, answer, ..Outcome::default() }
+    }
 }
 
 impl Work {
     #[must_use]
     pub fn with(self, choices: ReleaseChoices) -> Work {
         if choices == ReleaseChoices::default() { self } else { Work::Release(Box::new(self), choices) }
+    }
+
+    /// The inverse of [`Work::with`].
+    #[must_use]
+    pub fn parts(&self) -> (&Work, ReleaseChoices) {
+        match self {
+            Work::Release(work, choices) => (work, *choices),
+            work => (work, ReleaseChoices::default()),
+        }
+    }
+
+    /// Whether it has a point at which it can stop. A move is the provider's work.
+    pub(crate) fn can_be_cancelled(&self) -> bool {
+        use Work::{Apply, Replace, Request, Restore, Rollback, Start};
+        matches!(self.effect(), Apply { .. } | Restore(_) | Rollback(_) | Replace(_) | Start | Request { .. })
     }
 
     /// The work that changes the service in the same way. A dry run stays as it is.
@@ -125,7 +181,7 @@ impl Work {
     }
 
     #[must_use]
-    pub fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> &str {
         match self.effect() {
             Work::Apply { .. } => "apply",
             Work::Release(..) => "rehearse",
@@ -138,6 +194,7 @@ impl Work {
             Work::Remove { .. } => "remove",
             Work::Backup => "backup",
             Work::Rescue(_) => "rescue",
+            Work::Request { name, .. } => name,
         }
     }
 }
@@ -149,7 +206,10 @@ impl Outcome {
         let warnings = self.warnings.into_iter().take(WARNINGS_MAX);
         let [error, report] = [self.error, self.report].map(|text| Some(shortened(text?, TEXT_BYTES_MAX)));
         let warnings = warnings.map(|warning| shortened(warning, 2 * LINE_BYTES_MAX)).collect();
-        Outcome { error, warnings, report, backup: self.backup }
+        let whole = Outcome { error, warnings, report, ..self };
+        // A part of a document would be no JSON.
+        let fits = serde_json::json!(whole).to_string().len() <= WITH_ANSWER_BYTES_MAX;
+        Outcome { answer: whole.answer.filter(|_| fits), ..whole }
     }
 }
 
@@ -168,6 +228,7 @@ impl Operation {
             report: None,
             backup: None,
             error: None,
+            answer: None,
         }
     }
 
@@ -179,7 +240,7 @@ impl Operation {
 
     pub(crate) fn end(&mut self, outcome: Outcome, now_ms: u64) {
         self.phase = if outcome.error.is_some() { Phase::Failed } else { Phase::Succeeded };
-        self.ended_ms = Some(now_ms);
+        (self.ended_ms, self.answer) = (Some(now_ms), outcome.answer);
         (self.warnings, self.error, self.report) = (outcome.warnings, outcome.error, outcome.report);
     }
 }

@@ -54,6 +54,8 @@ pub struct Open {
     pub plan: Option<Plan>,
     /// What the first leader has noted before it began, so that the next one does not repeat a step.
     pub memo: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cancelled: bool,
 }
 
 /// The administrator's files of a service, and the facts in them that other servers need.

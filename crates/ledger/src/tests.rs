@@ -277,7 +277,8 @@ fn the_usage_of_a_service_outlasts_it() {
 fn the_longest_outcome_fits_into_a_command() {
     let text = "\0".repeat(1 << 20);
     let (error, report) = (Some(text.clone()), Some(text.clone()));
-    let outcome = Outcome { error, report, warnings: vec![text; 20], backup: None }.shortened();
+    let answer = Some(Answer::new(&text, text.clone()));
+    let outcome = Outcome { error, report, warnings: vec![text; 20], backup: None, answer }.shortened();
     assert!(serde_json::to_vec(&outcome).unwrap().len() < 200 << 10);
 }
 
@@ -293,4 +294,19 @@ fn a_rollback_withdraws_the_upload_of_the_submission() {
         world.find("ann", "s").unwrap().spec.upload
     });
     assert_eq!(uploads, [Some(digest(1)), None]);
+}
+
+#[test]
+fn a_cancellation_reaches_the_leader_and_ends_with_its_operation() {
+    let mut world = World::new();
+    let is_cancelled =
+        |world: &mut World| world.beat("first", Some(1)).duties.iter().any(|it| it.is_cancelled);
+    let plan = Plan { spec: spec(None), blueprint: Sealed(String::new()), footprint: footprint(&[]) };
+    let apply = world.submit("ann", "s", APPLY, Some(plan)).unwrap();
+    assert_eq!((world.act("bob", Cancel(apply)), is_cancelled(&mut world)), (Err(Reason::NotFound), false));
+    assert_eq!((world.act("ann", Cancel(apply)), is_cancelled(&mut world)), (Ok(()), true));
+    world.finish("ann", "s", false);
+    let remove = world.submit("ann", "s", Work::Remove { abandons: false }, None).unwrap();
+    assert_eq!([apply, remove].map(|id| world.act("ann", Cancel(id))), [Err(Reason::Conflict); 2]);
+    assert!(!is_cancelled(&mut world));
 }

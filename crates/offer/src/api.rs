@@ -1,4 +1,5 @@
-//! The HTTP API. One table has each route with its role, and the OpenAPI document follows from it.
+//! The HTTP API. Its routes are those of the table here, and one for each request of `admin`. The OpenAPI
+//! document follows from them.
 
 mod accounts;
 mod backend;
@@ -11,6 +12,7 @@ mod operations;
 mod pages;
 mod replicas;
 mod reply;
+mod requests;
 mod route;
 mod router;
 mod services;
@@ -33,7 +35,7 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>) {
 }
 
 fn all_routes() -> Vec<Route<Server>> {
-    routes! {
+    let own = routes! {
         "GET /v1/account" View accounts::get_account
             "The token of the request, and the quota of its customer"
         "POST /v1/uploads" Deploy transfers::upload
@@ -56,16 +58,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The last lines in the logs of the replicas"
         "GET /v1/services/{service}/data" Own replicas::get_data
             "The containers and timers of a service, or the entries of a container"
-        "POST /v1/services/{service}/timers" Own replicas::timers
-            "Lists, retries, cancels or parks timers; a repeat acts again, whatever its idempotency key is"
         "POST /v1/services/{service}/call" Deploy replicas::call
             "Sends a command as the client of trial calls, and returns the answer with its proof"
-        "POST /v1/services/{service}/rollback" Deploy operations::roll_back
-            "Returns to an earlier release, and keeps the state"
-        "POST /v1/services/{service}/replace" Deploy operations::replace
-            "Replaces these replicas by new ones"
-        "POST /v1/services/{service}/rejuvenate" Deploy operations::rejuvenate
-            "Replaces all replicas in turn"
         "POST /v1/services/{service}/start" Deploy operations::start
             "Continues a stopped service"
         "POST /v1/services/{service}/stop" Own operations::stop
@@ -80,6 +74,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The last operations, without their progress"
         "GET /v1/operations/{operation}" View operations::get_operation
             "The progress and the outcome of an operation"
+        "POST /v1/operations/{operation}/cancel" Own operations::cancel
+            "Asks an operation to stop at its next safe point; it may still succeed"
         "GET /v1/backups" Own transfers::list_backups
             "The backups of the customer"
         "GET /v1/backups/{backup}" Own transfers::download_backup
@@ -108,7 +104,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The room of each place"
         "PUT /v1/places/{place}" Provider accounts::drain_place
             "Drains a place, or opens it again"
-    }
+    };
+    own.into_iter().chain(requests::all()).collect()
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
 
 mod creation;
+mod follower;
 mod operations;
 mod reporting;
 mod writer;
@@ -62,8 +63,6 @@ struct Controller {
     duties: watch::Receiver<Duty>,
     /// The files that were last sent to the ledger.
     stored: RefCell<Option<Files>>,
-    /// The last line of progress.
-    said: RefCell<String>,
     /// Asks for the next report at once.
     news: Notify,
     /// When the replicas were last to leave a drained place, and why they have not.
@@ -89,7 +88,6 @@ pub(crate) fn spawn(
                 dir: server.dir_of(&service),
                 provider: Places::new(server.home.clone()),
                 stored: RefCell::default(),
-                said: RefCell::default(),
                 news: Notify::new(),
                 last_move: Cell::default(),
                 obstacle: RefCell::default(),
@@ -197,7 +195,12 @@ impl Controller {
             }
         };
         let turn = match open.work {
-            Work::Replace(_) | Work::Move | Work::Start | Work::Stop { .. } | Work::Remove { .. } => None,
+            Work::Replace(_)
+            | Work::Request { .. }
+            | Work::Move
+            | Work::Start
+            | Work::Stop { .. }
+            | Work::Remove { .. } => None,
             _ => Some(self.turns.of(&service.customer).lock_owned().await),
         };
         self.dir.lock_between_repairs().await.map_err(Failure::of)?;

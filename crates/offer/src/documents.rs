@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use smr_ledger::commands::{Account, Summary};
 use smr_ledger::{Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token};
 
+/// In `Accept`, it asks for the text of a command beside its document.
+pub const ANSWER_TYPE: &str = "application/vnd.smrcloud.answer+json";
+
 pub const MILLICORES: std::ops::RangeInclusive<u64> = 100..=1_024_000;
 
 pub const MEMORY_BYTES: std::ops::RangeInclusive<u64> = 128 << 20..=1 << 44;
@@ -202,29 +205,6 @@ pub struct DescriptorQuery {
 pub struct Uploaded {
     pub sha256: Sha256,
     pub bytes: u64,
-}
-
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub struct Rollback {
-    /// The number of a release. The default is the previous one.
-    pub to: Option<u32>,
-    /// Accepts a new migration that converts a collection with an unknown name.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub accept_unknown_collections: bool,
-    /// If the program does not take a timer, parks all timers with its verb.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub park_timers: bool,
-    /// Lets the program try a copy of the state, and changes nothing.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub dry_run: bool,
-}
-
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Replace {
-    #[schemars(length(min = 1, max = 16))]
-    pub replicas: Vec<u16>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

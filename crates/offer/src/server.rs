@@ -51,6 +51,8 @@ pub(crate) enum Failure {
     Ledger(#[from] Refusal),
     #[error(transparent)]
     Deploy(#[from] DeployError),
+    #[error(transparent)]
+    Operation(#[from] smr_admin::Error),
     #[error("{0}")]
     Other(String),
 }

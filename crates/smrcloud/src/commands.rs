@@ -1,26 +1,24 @@
 //! The verbs. Each one has a file with its arguments and its code, a `mod` line, and a line in the list.
-//! Those that only pass their arguments on share `entry_points`.
+//! Those that only pass their arguments on share `entry_points`, and those that only submit a request come
+//! from [`smr_admin::operations::list`].
 
 mod administrator;
 mod adopt;
 mod agent;
 mod apply;
-pub(crate) mod at;
+mod at;
 mod atomicity;
 mod audit;
 mod backup;
 mod backups;
 mod bench;
-mod brake;
 mod calibrate;
 mod call;
 mod change_words;
 pub(crate) mod command_line;
-mod command_times;
 mod completion;
 mod console;
 mod consumers;
-mod core_use;
 mod cost;
 mod customers;
 mod deliver;
@@ -37,6 +35,7 @@ mod import;
 mod init;
 mod inspect;
 mod key;
+mod listed;
 mod login;
 mod logs;
 mod manifests;
@@ -48,12 +47,9 @@ mod places;
 mod plan;
 mod pod;
 mod probe;
-mod promise_words;
-mod refresh;
 mod rehearsal;
 mod rejuvenate;
 mod releases;
-mod replace;
 mod rescue;
 mod rescue_words;
 mod restore;
@@ -82,23 +78,28 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
+use crate::administration::{Administration, Anywhere};
 use crate::output::{Output, Trouble};
 
 /// Creates the list from one line for each verb, below the heading of its group in the help. The modules are
-/// declared outside of it, where `cargo fmt` finds them.
+/// declared outside of it, where `cargo fmt` finds them. `at` marks a verb that takes `--at`.
 macro_rules! verbs {
-    ($($heading:literal { $($(#[$meta:meta])* $name:ident: $module:ident;)+ })+) => {
+    (@takes) => { false };
+    (@takes at) => { true };
+    (@run $verb:ident $administration:ident $output:ident) => { $verb.run($output) };
+    (@run $verb:ident $administration:ident $output:ident at) => { $verb.run_with($administration, $output) };
+    ($($heading:literal { $($(#[$meta:meta])* $name:ident: $module:ident $($at:ident)?;)+ })+) => {
         #[derive(Subcommand)]
         pub(crate) enum Verb {
             $($($(#[$meta])* $name($module::$name),)+)+
         }
 
         impl Verb {
-            /// Each heading, with the names of its variants.
-            pub(crate) const GROUPS: &[(&str, &[&str])] = &[$(($heading, &[$(stringify!($name)),+])),+];
+            /// Each heading, and for each of its verbs whether that takes `--at`.
+            const GROUPS: &[(&str, &[bool])] = &[$(($heading, &[$(verbs!(@takes $($at)?)),+])),+];
 
-            pub(crate) fn run(self, output: &Output) -> Result<ExitCode, Trouble> {
-                match self { $($(Verb::$name(arguments) => arguments.run(*output),)+)+ }
+            fn run(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+                match self { $($(Verb::$name(verb) => verbs!(@run verb administration output $($at)?),)+)+ }
             }
         }
     };
@@ -107,7 +108,7 @@ macro_rules! verbs {
 verbs! {
     "Run a service" {
         /// Deploy a service, and show its health until Ctrl-C.
-        Up: up;
+        Up: up at;
         /// Send one command to a service and check the answer's proof.
         ///
         /// Other users of this machine see the arguments of a running command. With --stdin they do not.
@@ -115,32 +116,32 @@ verbs! {
         /// Exit code 1 also stands for an answer that begins with `error: `, by which applications refuse a
         /// command. A stored value may begin so, too. Only `get` of the built-in kv distinguishes it. For
         /// other reads of arbitrary values, use --json or --out and check the answer yourself.
-        Call: call;
+        Call: call at;
         /// Show the replicas of a service, or list all services.
-        Status: status;
+        Status: status at;
         /// Show the services in a browser.
         ///
         /// It listens on loopback, and prints an address with a token. `serve` has the same pages for an
         /// offer.
         Console: console;
         /// Print the logs of a service's replicas, in the order of time.
-        Logs: logs;
+        Logs: logs at;
         /// Show the containers, entries, timers and waiting commands.
         ///
         /// They come from a certified state with everything that was acknowledged before the command began,
         /// or from a backup. The service takes a checkpoint and sends all of it, so this takes as long as a
         /// backup. It needs the administrator's key.
-        Inspect: inspect;
+        Inspect: inspect at;
         /// List, retry, cancel or park timers.
         ///
         /// A timer that meets a full stream or state waits for room. One that ends with a fault is parked
         /// until it is retried or cancelled, and so is a spawned command. An action applies to the timers
         /// that meet all the given conditions. It needs the administrator's key.
-        Timers: timers;
+        Timers: timers at;
         /// Stop a service.
         ///
         /// Its state and keys stay on disk, unless --erase is given.
-        Down: down;
+        Down: down at;
     }
     "Describe and test" {
         /// Write a project in your language, or only a description.
@@ -154,7 +155,7 @@ verbs! {
         /// end. `call`, `inspect` and `logs` take that name. Its state stays for the next run.
         Dev: dev;
         /// Show what `up` would build, and what it will deliver.
-        Plan: plan;
+        Plan: plan at;
         /// Measure the places of a description, for a better plan.
         ///
         /// Runs temporary services at each place, which take its cores for about 15 s. The result is stored
@@ -174,7 +175,7 @@ verbs! {
         /// code is 1 after a finding.
         Fuzz: fuzz;
         /// Load a service with your commands or a YCSB workload.
-        Bench: bench;
+        Bench: bench at;
         /// Run replicas in the simulator, with faults and adversaries.
         Simulate: simulate;
     }
@@ -184,7 +185,7 @@ verbs! {
         /// The gateway verifies each answer, and its callers trust it. It has no encryption and no access
         /// control of its own, so run it on the machine of its callers. With --etcd, it serves the
         /// clients of etcd instead; that port may have TLS and client certificates.
-        Gateway: gateway;
+        Gateway: gateway at;
         /// Print the facts that a client needs about a service, as JSON.
         ///
         /// There is no access control by default. With this file and a connection to one endpoint, a client
@@ -198,53 +199,46 @@ verbs! {
         /// of the service key over the answer itself. "channel" is an answer over an encrypted connection to
         /// a replica that the service key has certified. It does not protect from a replica that lies, so
         /// only services with against = "crash" offer it.
-        Descriptor: descriptor;
+        Descriptor: descriptor at;
         /// Make a client key if there is none, and print its public key.
         ///
         /// `call --key FILE` uses this key. The section `[access]` of a description lists public keys.
         Key: key;
         /// Print the events of a stream as they happen, verified.
-        Watch: watch;
+        Watch: watch at;
         /// Post the events of a stream as signed webhooks.
         ///
         /// Events arrive in order, each at least once, by the convention Standard Webhooks. The service keeps
         /// the cursor. Of several such commands for one consumer, one delivers, and another takes over when
         /// it ends.
-        Deliver: deliver;
+        Deliver: deliver at;
         /// Show how far the consumers of a stream are behind.
-        Consumers: consumers;
+        Consumers: consumers at;
         /// Copy the keys of a running etcd into a new store.
         ///
         /// The service has `builtin = "etcd"`, and no client has written to it. It gets the keys of one
         /// revision with their leases, and continues above that revision. etcd is only read.
-        Import: import;
+        Import: import at;
     }
     "Change a running service" {
         /// Create a service, or change it to what its description asks for.
         ///
         /// A script may repeat this. In a change, clients keep the service key, and notice nothing. A new
         /// service gets a supervisor in the background. Only `up` starts a stopped service.
-        Apply: apply;
+        Apply: apply at;
         /// List the last releases of a service.
-        Releases: releases;
+        Releases: releases at;
         /// Return to an earlier release, and keep the state.
         ///
         /// The service answers meanwhile. A migration without a reverse step forbids it. A second rollback
         /// goes further back. A stopped service is started in the background.
-        Rollback: rollback;
-        /// Replace a replica, for example a lost one, by a new one.
-        Replace: replace;
+        Rollback: rollback at;
         /// Replace all replicas in turn by new ones with new keys.
-        Rejuvenate: rejuvenate;
+        Rejuvenate: rejuvenate at;
         /// Move the replicas off a place, for example to shut it down.
         ///
         /// The service answers meanwhile. The place gets no replicas until `drain --undo`.
         Drain: drain;
-        /// Renew the shares of the service key, and erase the old ones.
-        ///
-        /// The service key stays. Copies of replicas from before do not fit together with later ones, but f+1
-        /// of them still sign.
-        Refresh: refresh;
         /// Change the administrator's key, or divide it among people.
         Administrator: administrator;
     }
@@ -252,9 +246,9 @@ verbs! {
         /// Write the state of a running service into one file.
         ///
         /// The file has everything that was acknowledged before the command began. The service keeps running.
-        Backup: backup;
+        Backup: backup at;
         /// Make a service from a backup, and start it in the background.
-        Restore: restore;
+        Restore: restore at;
         /// Take over a running service on another machine.
         ///
         /// This fetches the current record and the program from the agents, and starts a supervisor here. The
@@ -264,19 +258,7 @@ verbs! {
         ///
         /// It first shows what is left, which changes nothing. The service continues only after a
         /// confirmation: under its key if enough replicas still have their keys, or else under a new one.
-        Rescue: rescue;
-        /// Refuse the calls of a verb, and let its timers wait.
-        ///
-        /// The pause lasts until `resume`, also across restarts and releases. It works while commands hang,
-        /// and needs the administrator's key.
-        Pause: brake;
-        /// End the pause or the quarantine of a verb.
-        Resume: brake;
-        /// Set an agreed time that is ahead back to the clocks.
-        ///
-        /// Correct the clocks first. Timers that were set since the jump keep their remaining delays, and the
-        /// others their times. Waiting commands expire, and clients open new sessions.
-        SetTime: brake;
+        Rescue: rescue at;
     }
     "Use an offer" {
         /// Store the token for a provider's offer.
@@ -284,16 +266,16 @@ verbs! {
         /// Then `plan`, `up`, `apply`, `call`, `status` and the other commands for a service take `--at URL`.
         /// The token comes from the terminal or from standard input.
         Login: login;
-        /// List the last operations, or follow one.
-        Operations: operations;
+        /// List the last operations, or follow or cancel one.
+        Operations: operations at;
         /// List or remove the backups that an offer keeps.
-        Backups: backups;
+        Backups: backups at;
         /// List, add or revoke tokens.
-        Tokens: tokens;
+        Tokens: tokens at;
         /// Show the core-seconds, memory, state and commands of services.
-        Usage: usage;
+        Usage: usage at;
         /// Show who has changed what.
-        Audit: audit;
+        Audit: audit at;
     }
     "Make an offer" {
         /// Run the programs of customers on your machines.
@@ -302,9 +284,9 @@ verbs! {
         /// services continue when the server ends.
         Serve: serve;
         /// List, add or remove customers, and set their quotas.
-        Customers: customers;
+        Customers: customers at;
         /// Show the room of the places, or drain one.
-        Places: places;
+        Places: places at;
     }
     "Set up machines" {
         /// Have systemd start a service with this machine.

@@ -1,17 +1,22 @@
 //! A client of an offer's HTTP API. It tries the servers of a login in turn.
 
+mod attempts;
 mod login;
 
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{Read, Seek};
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::thread::sleep;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use smr_admin::{Answer, AnyRequest, Mode};
 use smr_crypto::Digest;
-use smr_offer::documents;
+use smr_ledger::Reason;
+use smr_offer::documents::{self, ANSWER_TYPE};
 use smr_transport::tls::system_seed;
 use smr_transport::untrusted::one_line;
 use ureq::http::{Method, Request, Response, StatusCode};
@@ -20,7 +25,8 @@ use ureq::{Agent, Body, SendBody};
 
 pub(crate) use login::{Login, client_key_file};
 
-use crate::output::{Code, Output, Trouble};
+use self::attempts::{Attempts, Effect, Failure};
+use crate::output::{Output, Trouble};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -35,7 +41,7 @@ const JSON_BYTES_MAX: u64 = 256 << 20;
 pub(crate) struct Offer {
     pub(crate) login: Login,
     agent: Agent,
-    /// The server that has answered last.
+    /// The server for the next attempt.
     first: Cell<usize>,
 }
 
@@ -50,6 +56,23 @@ pub(crate) enum Payload<'a> {
 impl Payload<'_> {
     pub(crate) fn of(value: &impl Serialize) -> Payload<'static> {
         Payload::Json(serde_json::to_vec(value).expect("plain data"))
+    }
+}
+
+/// A request, and how its answer is awaited.
+struct Exchange<'a> {
+    method: &'a Method,
+    path: &'a str,
+    payload: &'a Payload<'a>,
+    effect: Effect,
+    accepts: &'static str,
+    timeout: Duration,
+}
+
+impl<'a> Exchange<'a> {
+    fn new(method: &'a Method, path: &'a str, payload: &'a Payload<'a>) -> Exchange<'a> {
+        let effect = if method.is_safe() { Effect::None } else { Effect::Once };
+        Exchange { method, path, payload, effect, accepts: "*/*", timeout: REPLY_TIMEOUT }
     }
 }
 
@@ -86,8 +109,9 @@ impl Offer {
 
     /// As [`Offer::get`], for something that may not exist.
     pub(crate) fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Trouble> {
-        let response = self.send(&Method::GET, path, &Payload::Nothing)?;
-        (response.status() != StatusCode::NOT_FOUND).then(|| json(accepted(response)?)).transpose()
+        self.send(&Exchange::new(&Method::GET, path, &Payload::Nothing), |response| {
+            (response.status() != StatusCode::NOT_FOUND).then(|| document(response)).transpose()
+        })
     }
 
     pub(crate) fn ask<T: DeserializeOwned>(
@@ -96,51 +120,76 @@ impl Offer {
         path: &str,
         payload: &Payload<'_>,
     ) -> Result<T, Trouble> {
-        json(accepted(self.send(method, path, payload)?)?)
+        self.send(&Exchange::new(method, path, payload), document)
+    }
+
+    /// For a request that only prepares another one, so that a lost answer leaves nothing unknown.
+    pub(crate) fn post_harmless<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        payload: &Payload<'_>,
+    ) -> Result<T, Trouble> {
+        self.send(&Exchange { effect: Effect::None, ..Exchange::new(&Method::POST, path, payload) }, document)
+    }
+
+    /// Has a server perform a view or an order.
+    pub(crate) fn answer(
+        &self,
+        path: &str,
+        payload: &Payload<'_>,
+        request: &dyn AnyRequest,
+    ) -> Result<Answer, Trouble> {
+        let effect = if request.mode() == Mode::View { Effect::None } else { Effect::EachTime };
+        let timeout = if request.is_heavy() { TRANSFER_TIMEOUT } else { REPLY_TIMEOUT };
+        self.send(
+            &Exchange { method: &Method::POST, path, payload, effect, accepts: ANSWER_TYPE, timeout },
+            document,
+        )
     }
 
     pub(crate) fn download(&self, path: &str) -> Result<impl Read, Trouble> {
-        Ok(accepted(self.send(&Method::GET, path, &Payload::Nothing)?)?.into_body().into_reader())
+        Ok(self
+            .send(&Exchange::new(&Method::GET, path, &Payload::Nothing), accepted)?
+            .into_body()
+            .into_reader())
     }
 
-    /// All attempts have one idempotency key, so the request acts once.
-    fn send(&self, method: &Method, path: &str, payload: &Payload<'_>) -> Result<Response<Body>, Trouble> {
+    fn send<T>(
+        &self,
+        exchange: &Exchange<'_>,
+        read: fn(Response<Body>) -> Result<T, Failure>,
+    ) -> Result<T, Trouble> {
+        if exchange.effect != Effect::None {
+            // After most errors the outcome is unknown, so a change goes to a server that has just answered.
+            self.get::<serde::de::IgnoredAny>("account")?;
+        }
         let key = Digest(system_seed().ok_or_else(|| Trouble::new("the system gives no chance for a key"))?);
-        let (urls, mut errors, mut may_have_acted) = (&self.login.urls, Vec::new(), false);
-        for index in (0..urls.len()).map(|step| (self.first.get() + step) % urls.len()).collect::<Vec<_>>() {
+        let urls = &self.login.urls;
+        let mut attempts = Attempts::new(exchange.effect, urls.len());
+        loop {
+            let url = &urls[self.first.get()];
             let request = Request::builder()
-                .method(method)
-                .uri(format!("{}/v1/{path}", urls[index]))
+                .method(exchange.method)
+                .uri(format!("{url}/v1/{}", exchange.path))
+                .header("accept", exchange.accepts)
                 .header("authorization", format!("Bearer {}", self.login.token))
                 .header("idempotency-key", key.to_string());
-            let error = match self.attempt(request, payload) {
-                Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
-                    may_have_acted = true;
-                    accepted(response).err().map(|trouble| trouble.what().to_owned()).unwrap_or_default()
-                }
-                Ok(response) => {
-                    self.first.set(index);
-                    return Ok(response);
-                }
-                Err(error) => {
-                    may_have_acted |= matches!(error, ureq::Error::Timeout(ureq::Timeout::RecvResponse));
-                    error.to_string()
-                }
+            let failure = match self.attempt(request, exchange).map_err(Failure::from).and_then(read) {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => failure,
             };
-            errors.push(format!("{}: {error}", urls[index]));
+            match attempts.after(url, failure) {
+                ControlFlow::Continue(pause) => sleep(pause),
+                ControlFlow::Break(trouble) => return Err(trouble),
+            }
+            self.first.set((self.first.get() + 1) % urls.len());
         }
-        let trouble = Trouble::new(format!("no server of the offer answers: {}", errors.join("; ")))
-            .reason("unavailable");
-        Err(match may_have_acted && !method.is_safe() {
-            true => trouble.code(Code::Unknown).help("`smrcloud operations` shows whether it has begun"),
-            false => trouble,
-        })
     }
 
     fn attempt(
         &self,
         request: ureq::http::request::Builder,
-        payload: &Payload<'_>,
+        exchange: &Exchange<'_>,
     ) -> Result<Response<Body>, ureq::Error> {
         let run = |request: ureq::http::request::Builder, body: SendBody<'_>, reply| {
             let config = self.agent.configure_request(request.body(body)?).timeout_recv_response(Some(reply));
@@ -154,12 +203,12 @@ impl Offer {
         let sized = |media_type, bytes: u64| {
             request.header("content-type", media_type).header("content-length", bytes)
         };
-        match payload {
-            Payload::Nothing => run(sized("application/json", 0), SendBody::none(), REPLY_TIMEOUT),
+        match exchange.payload {
+            Payload::Nothing => run(sized("application/json", 0), SendBody::none(), exchange.timeout),
             Payload::Json(json) => run(
                 sized("application/json", json.len() as u64),
                 SendBody::from_reader(&mut &json[..]),
-                REPLY_TIMEOUT,
+                exchange.timeout,
             ),
             &Payload::File(mut file, output) => {
                 file.rewind()?;
@@ -199,33 +248,37 @@ fn certificates(pem: &str) -> Result<Vec<Certificate<'static>>, Trouble> {
         .ok_or_else(|| Trouble::new("--ca names no certificate in PEM"))
 }
 
-/// A response with an error becomes that error.
-fn accepted(response: Response<Body>) -> Result<Response<Body>, Trouble> {
+/// A response with an error becomes that error. A proxy answers 502 or 504 also if the server has acted.
+fn accepted(response: Response<Body>) -> Result<Response<Body>, Failure> {
     let status = response.status();
     if status.is_success() {
         return Ok(response);
     }
-    let error: documents::Error =
-        json(response).map_err(|_| Trouble::new(format!("the server answers {status}, and is no offer")))?;
+    let error = json::<documents::Error>(response);
+    if status.is_server_error() {
+        return Err(Failure::Lost(error.map_or_else(|_| status.to_string(), |error| error.error)));
+    }
+    let foreign =
+        |_| Failure::TurnedAway(Trouble::new(format!("the server answers {status}, and is no offer")));
+    let error = error.map_err(foreign)?;
     let trouble = Trouble::new(&error.error).details(serde_json::json!(error));
-    Err(if status == StatusCode::UNAUTHORIZED {
-        trouble.help("`smrcloud login URL` stores another token")
-    } else {
-        trouble
+    Err(match error.reason {
+        Reason::Unauthenticated => {
+            Failure::TurnedAway(trouble.help("`smrcloud login URL` stores another token"))
+        }
+        Reason::Malformed | Reason::TooMany => Failure::TurnedAway(trouble),
+        _ => Failure::Refused(trouble),
     })
 }
 
+fn document<T: DeserializeOwned>(response: Response<Body>) -> Result<T, Failure> {
+    json(accepted(response)?)
+        .map_err(|why| Failure::Lost(format!("cannot read the answer: {}", one_line(&why))))
+}
+
 /// An empty body stands for `null`.
-fn json<T: DeserializeOwned>(response: Response<Body>) -> Result<T, Trouble> {
-    let unreadable = |error: &dyn std::fmt::Display| {
-        Trouble::new(format!("cannot read the answer of the offer: {}", one_line(&error.to_string())))
-    };
-    let bytes = response
-        .into_body()
-        .into_with_config()
-        .limit(JSON_BYTES_MAX)
-        .read_to_vec()
-        .map_err(|error| unreadable(&error))?;
-    serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })
-        .map_err(|error| unreadable(&error))
+fn json<T: DeserializeOwned>(response: Response<Body>) -> Result<T, String> {
+    let body = response.into_body().into_with_config().limit(JSON_BYTES_MAX);
+    let bytes = body.read_to_vec().map_err(|error| error.to_string())?;
+    serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes }).map_err(|error| error.to_string())
 }

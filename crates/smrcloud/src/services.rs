@@ -1,8 +1,9 @@
 //! Shared parts of several commands: services by name, clients, a runtime.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
+pub(crate) use smr_admin::operations::status::ASK_TIMEOUT;
+use smr_admin::operations::status::unfinished_rescue;
 use smr_client::{Client, Config};
 use smr_cloud::{DeployOptions, Home, Places, Record, RecordStore, ServiceDir};
 use smr_plan::ServiceName;
@@ -15,9 +16,6 @@ use crate::runtime::Runtime;
 
 /// The variable with the default of `--tpm`.
 pub(crate) const TPM: &str = "SMRCLOUD_TPM";
-
-/// Time limit for the status of a replica.
-pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The directory of this user's services.
 pub(crate) fn home() -> Result<Home, Trouble> {
@@ -70,16 +68,6 @@ pub(crate) fn service(text: &str) -> Result<(ServiceDir, Record), Trouble> {
         )),
         known => trouble.help(format!("there are: {}", known.join(", "))),
     })
-}
-
-/// The advice while a rescue has moved the files of a service aside, and its new service is not complete.
-pub(crate) fn unfinished_rescue(service: &ServiceDir) -> Option<String> {
-    Some(format!(
-        "A rescue has not finished, and the previous files are in {}. If it was interrupted, repeat `smrcloud rescue \
-         {}` with the same flags.",
-        service.interrupted_rescue()?.display(),
-        service.name()
-    ))
 }
 
 /// Refuses the description of a service where its name belongs.

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 ///
 /// Until a command listens, a signal ends its process at once. So it listens before it creates anything that
 /// it must remove, and before it says that it is ready.
+#[derive(Clone)]
 pub(crate) struct Stop(watch::Receiver<Option<SignalKind>>);
 
 impl Stop {

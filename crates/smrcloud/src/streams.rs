@@ -15,12 +15,12 @@ use crate::stop::Stop;
 #[derive(Args)]
 pub(crate) struct StreamArgs {
     /// The service's name, or a file with its descriptor.
-    service: String,
+    pub(crate) service: String,
     /// A stream that the program declares as readable.
     pub(crate) stream: String,
     /// Call with the client key in this file, which `smrcloud key FILE` makes.
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
 }
 
 impl StreamArgs {

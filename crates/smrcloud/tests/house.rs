@@ -38,10 +38,11 @@ const FLOORS: &[(&str, u32)] = &[
     ("gateway", 7),
     ("smr", 7),
     ("cloud", 7),
-    ("offer", 8),
-    ("operator", 8),
-    ("smrcloud", 9),
-    ("xtask", 9),
+    ("admin", 8),
+    ("offer", 9),
+    ("operator", 9),
+    ("smrcloud", 10),
+    ("xtask", 10),
 ];
 
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later

@@ -43,6 +43,9 @@ pub struct Duty {
     pub operation: Option<u64>,
     /// Whether it has a replica at a drained place.
     pub must_move: bool,
+    /// Whether the operation is to stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cancelled: bool,
 }
 
 pub trait Write {
@@ -107,6 +110,7 @@ impl Command for Heartbeat {
         let duty = |service: &Service| Duty {
             service: service.id,
             operation: service.open.as_ref().map(|open| open.operation),
+            is_cancelled: service.open.as_ref().is_some_and(|open| open.is_cancelled),
             must_move: service.stored.iter().any(|stored| stored.footprint.places.keys().any(is_drained)),
         };
         Ok(Standing { epoch: Some(lease.epoch), peers, duties: ledger.services.values().map(duty).collect() })

@@ -114,6 +114,7 @@ query!(
             progress: Vec::new(),
             warnings: Vec::new(),
             report: None,
+            answer: None,
             error: operation.error.clone().map(|error| shortened(error, SUMMARY_BYTES_MAX)),
             ..operation.clone()
         };

@@ -40,6 +40,10 @@ pub struct Submit {
     pub plan: Option<Plan>,
 }
 
+/// Asks the leader to stop the operation with this id. That may still succeed.
+#[derive(Serialize, Deserialize)]
+pub struct Cancel(pub u64);
+
 /// A file and its bytes.
 #[derive(Serialize, Deserialize)]
 pub struct AddUpload(pub Sha256, pub u64);
@@ -95,7 +99,7 @@ impl Action for Submit {
         }
         let service = known.unwrap_or(id);
         ledger.accrue(service);
-        let open = Open { operation: id, work: self.work, plan: self.plan, memo: None };
+        let open = Open { operation: id, work: self.work, plan: self.plan, memo: None, is_cancelled: false };
         ledger
             .services
             .entry(service)
@@ -171,7 +175,7 @@ impl Submit {
             }
             (Work::Remove { .. }, _)
             | (Work::Apply { .. }, State::Creating | State::Running)
-            | (Work::Rollback(_) | Work::Backup, State::Running)
+            | (Work::Rollback(_) | Work::Backup | Work::Request { .. }, State::Running)
             | (Work::Stop { .. } | Work::Release(..), State::Running | State::Stopped)
             | (Work::Apply { .. } | Work::Start | Work::Rescue(_), State::Stopped) => Ok(()),
             (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
@@ -244,6 +248,29 @@ fn check_room(
         }
     }
     Ok(())
+}
+
+impl Action for Cancel {
+    type Reply = ();
+
+    fn words(&self) -> String {
+        format!("cancel the operation {}", self.0)
+    }
+
+    fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<(), Refusal> {
+        let Cancel(id) = self;
+        if !ledger.customer(caller.customer())?.operations.contains_key(&id) {
+            return Err(Reason::NotFound.because(format!("there is no operation {id}")));
+        }
+        let mut all = ledger.services.values_mut().filter_map(|service| service.open.as_mut());
+        let refused = |why: &str| Err(Reason::Conflict.because(format!("the operation {id} {why}")));
+        let Some(open) = all.find(|open| open.operation == id) else { return refused("has ended") };
+        if !open.work.can_be_cancelled() {
+            return refused(&format!("({}) cannot stop halfway; wait for it", open.work.kind()));
+        }
+        open.is_cancelled = true;
+        Ok(())
+    }
 }
 
 impl Action for AddUpload {

@@ -28,6 +28,7 @@ pub(super) trait Backend: Send + Sync + Sized + 'static {
 
 /// The administrator's files of a service.
 pub(super) struct Opened {
+    pub(super) home: Home,
     pub(super) dir: ServiceDir,
     pub(super) record: Record,
     pub(super) provider: Places,
@@ -75,6 +76,13 @@ impl Opened {
             None => smr_cloud::RecordStore::record(&dir).map_err(internal)?,
         };
         let shown = Box::new(move |text: &str| server.for_customer(&service, text));
-        Ok(record.map(|record| Opened { dir, record, provider: Places::new(home), shown, _copy: copy }))
+        Ok(record.map(|record| Opened {
+            dir,
+            record,
+            provider: Places::new(home.clone()),
+            home,
+            shown,
+            _copy: copy,
+        }))
     }
 }

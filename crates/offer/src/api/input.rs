@@ -72,21 +72,6 @@ impl<T: DeserializeOwned + JsonSchema + Send, const WEIGHT: u32> Input for Query
     }
 }
 
-/// A body with the weight [`HEAVY`].
-pub(super) struct Heavy<I>(pub(super) I);
-
-impl<I: Input> Input for Heavy<I> {
-    const WEIGHT: u32 = HEAVY;
-
-    fn describe(schemas: &mut SchemaGenerator, operation: &mut Value) {
-        I::describe(schemas, operation);
-    }
-
-    async fn read<B: Backend>(call: &mut Call<B>, body: Incoming) -> Result<Self, Refusal> {
-        I::read(call, body).await.map(Heavy)
-    }
-}
-
 impl<T: DeserializeOwned + JsonSchema + Send> Input for Json<T> {
     fn describe(schemas: &mut SchemaGenerator, operation: &mut Value) {
         let content = json!({ "application/json": { "schema": schemas.subschema_for::<T>() } });

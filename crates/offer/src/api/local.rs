@@ -107,6 +107,7 @@ impl Local {
         let record = dir.record().map_err(|error| Reason::Conflict.because(error.to_string()))?;
         let record = record.ok_or_else(|| Reason::NotFound.because(format!("there is no service {name}")))?;
         Ok(Opened {
+            home: self.home.clone(),
             dir,
             record,
             provider: Places::new(self.home.clone()),

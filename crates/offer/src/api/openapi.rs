@@ -22,7 +22,7 @@ pub(super) fn document<B>(routes: &[Route<B>]) -> Value {
     let (mut schemas, mut paths) =
         (settings.with_transform(RecursiveTransform(bounded)).into_generator(), json!({}));
     for route in routes {
-        paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut schemas);
+        paths[&route.path][route.method.as_str().to_lowercase()] = operation(route, &mut schemas);
     }
     let summary = "Whether this server reaches the ledger, for a load balancer";
     let mut health = json!({ "operationId": "get_health", "summary": summary, "security": [] });

@@ -1,37 +1,14 @@
 //! The routes that open an operation on a service, and those that show operations.
 
-use smr_ledger::commands::{FindBackup, FindOperation, ListOperations, ListPlaces};
-use smr_ledger::{Operation, ReleaseChoices, Rescue, Work};
+use smr_admin::operations::replace::REPLICAS_MAX;
+use smr_ledger::commands::{Cancel, FindBackup, FindOperation, ListOperations, ListPlaces};
+use smr_ledger::{Operation, Rescue, Work};
 
 use super::call::Call;
 use super::input::{Query, within};
 use super::reply::{Accepted, Json};
-use crate::documents::{Error, Replace, Restore, Rollback, TakeDown};
+use crate::documents::{Error, Restore, TakeDown};
 use crate::planning;
-
-/// No service has more.
-const REPLICAS_MAX: u64 = 16;
-
-pub(super) async fn roll_back(call: Call, Json(asked): Json<Rollback>) -> Result<Accepted, Error> {
-    let choices = ReleaseChoices {
-        accepts_unknown_collections: asked.accept_unknown_collections,
-        parks_timers: asked.park_timers,
-        is_dry_run: asked.dry_run,
-    };
-    submit(&call, Work::Rollback(asked.to).with(choices)).await
-}
-
-pub(super) async fn replace(
-    call: Call,
-    Json(Replace { replicas }): Json<Replace>,
-) -> Result<Accepted, Error> {
-    within("the length of replicas", Some(replicas.len() as u64), &(1..=REPLICAS_MAX))?;
-    submit(&call, Work::Replace(Some(replicas.into_iter().collect()))).await
-}
-
-pub(super) async fn rejuvenate(call: Call, (): ()) -> Result<Accepted, Error> {
-    submit(&call, Work::Replace(None)).await
-}
 
 pub(super) async fn start(call: Call, (): ()) -> Result<Accepted, Error> {
     submit(&call, Work::Start).await
@@ -72,7 +49,7 @@ pub(super) async fn restore(call: Call, Json(Restore { backup }): Json<Restore>)
 
 /// A service with replicas at drained places continues at others.
 pub(super) async fn rescue(call: Call, Json(rescue): Json<Rescue>) -> Result<Accepted, Error> {
-    within("the length of without", Some(rescue.without.len() as u64), &(0..=REPLICAS_MAX))?;
+    within("the length of without", Some(rescue.without.len() as u64), &(0..=REPLICAS_MAX as u64))?;
     let call = &call;
     call.submit(|service| async move {
         let service = service.ok_or_else(|| call.no_service())?;
@@ -96,6 +73,12 @@ pub(super) async fn get_operation(call: Call, (): ()) -> Result<Json<Operation>,
     call.ask(FindOperation { customer: call.customer(), id: call.subject()? }).await.map(Json)
 }
 
-async fn submit(call: &Call, work: Work) -> Result<Accepted, Error> {
+pub(super) async fn cancel(call: Call, (): ()) -> Result<(), Error> {
+    call.act(Cancel(call.subject()?)).await?;
+    call.server.news.notify_one();
+    Ok(())
+}
+
+pub(super) async fn submit(call: &Call, work: Work) -> Result<Accepted, Error> {
     call.submit(|service| async { Ok(service.map(|_| (work, None)).ok_or_else(|| call.no_service())?) }).await
 }

@@ -6,7 +6,6 @@ use smr_client::{Client, Config, Failure, IdempotencyKey, KEY_REUSED};
 use smr_cloud::health;
 use smr_cloud::inspect::{self, Direction, Listing, Selection, Shown, Subject, inspect};
 use smr_cloud::logs::Line;
-use smr_cloud::timers::{TimerReport, TimerRequest};
 use smr_gateway::{Proof, SpelledKey};
 use smr_ledger::commands::Repeatable;
 use smr_ledger::{Reason, Refusal, Status};
@@ -18,7 +17,7 @@ use tokio::task::spawn_blocking;
 
 use super::backend::{Backend, Opened};
 use super::call::Call;
-use super::input::{HEAVY, Heavy, Query, within};
+use super::input::{HEAVY, Query, within};
 use super::reply::{Json, internal};
 use crate::documents::{
     Consumer, Container, Data, DataQuery, Entry, Error, LOG_LINES_MAX, LogLine, LogQuery, Logs, TrialAnswer,
@@ -34,11 +33,10 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const LOG_LINES: u64 = 100;
 
 const ENTRIES_MAX: usize = 100;
-const TIMERS_MAX: usize = 1000;
 const TEXT_CHARS_MAX: usize = 2000;
 
 /// Each one transfers a whole state.
-static INSPECTIONS: Semaphore = Semaphore::const_new(2);
+pub(super) static INSPECTIONS: Semaphore = Semaphore::const_new(2);
 
 pub(super) async fn look(
     Opened { dir, record, provider, shown, .. }: &Opened,
@@ -108,24 +106,6 @@ pub(super) async fn get_data<B: Backend>(
     };
     let containers = found.containers.into_iter().flatten().map(container).collect();
     Ok(Json(Data { slot: found.slot.0, containers, entries, total }))
-}
-
-pub(super) async fn timers<B: Backend>(
-    call: Call<B>,
-    Heavy(Json(mut request)): Heavy<Json<TimerRequest>>,
-) -> Result<Json<TimerReport>, Error> {
-    let purpose = if request.action.is_some() { "change the timers of" } else { "read the timers of" };
-    let opened = B::open(&call, purpose).await?;
-    request.limit = request.limit.map(|limit| limit.min(TIMERS_MAX));
-    let turn = INSPECTIONS.acquire().await;
-    let done = spawn_blocking(move || {
-        let (_turn, opened) = (turn, opened);
-        let run = smr_cloud::timers::run(&opened.dir, &opened.record, &opened.provider, &request, drop);
-        Handle::current()
-            .block_on(run)
-            .map_err(|error| Reason::Conflict.because((opened.shown)(&error.to_string())))
-    });
-    Ok(Json(done.await.map_err(internal)??))
 }
 
 /// The service itself keeps the idempotency key.

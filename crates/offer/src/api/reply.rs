@@ -21,7 +21,7 @@ use crate::planning::Unplanned;
 
 pub(super) type Response = hyper::Response<Either<Full<Bytes>, Channel<Bytes, io::Error>>>;
 
-const JSON: &str = "application/json";
+pub(super) const JSON: &str = "application/json";
 const CSV: &str = "text/csv; charset=utf-8";
 const BYTES: &str = "application/octet-stream";
 

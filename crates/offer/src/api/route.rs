@@ -27,11 +27,11 @@ pub(super) use routes;
 
 pub(super) struct Route<B> {
     pub(super) method: Method,
-    pub(super) path: &'static str,
+    pub(super) path: String,
     pub(super) role: Role,
     pub(super) weight: u32,
     pub(super) name: &'static str,
-    pub(super) summary: &'static str,
+    pub(super) summary: String,
     /// Each adds its fields to the operation object.
     pub(super) describe: [fn(&mut SchemaGenerator, &mut Value); 2],
     pub(super) answer: Box<dyn Fn(Call<B>, Incoming) -> Answering + Send + Sync>,
@@ -40,10 +40,10 @@ pub(super) struct Route<B> {
 impl<B: Backend> Route<B> {
     /// `line` has the method and the path.
     pub(super) fn new<I, R, F>(
-        line: &'static str,
+        line: &str,
         role: Role,
         name: &'static str,
-        summary: &'static str,
+        summary: &str,
         function: fn(Call<B>, I) -> F,
     ) -> Route<B>
     where
@@ -59,6 +59,7 @@ impl<B: Backend> Route<B> {
             })
         };
         let (method, describe) = (method.parse().expect("it is a method"), [I::describe, R::describe]);
+        let (path, summary) = (path.to_owned(), summary.to_owned());
         Route { method, path, role, weight: I::WEIGHT, name, summary, describe, answer: Box::new(answer) }
     }
 }

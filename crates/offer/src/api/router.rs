@@ -35,8 +35,9 @@ pub(super) struct Router<B> {
 impl<B: Backend> Router<B> {
     pub(super) fn new(server: Arc<B>, routes: Vec<Route<B>>) -> Router<B> {
         let (document, mut paths) = (openapi::document(&routes), matchit::Router::new());
-        let mut grouped = BTreeMap::from([(DOCUMENT_PATH, Vec::new()), (HEALTH_PATH, Vec::new())]);
-        routes.into_iter().for_each(|route| grouped.entry(route.path).or_default().push(route));
+        let mut grouped =
+            BTreeMap::from([DOCUMENT_PATH, HEALTH_PATH].map(|path| (path.to_owned(), Vec::new())));
+        routes.into_iter().for_each(|route| grouped.entry(route.path.clone()).or_default().push(route));
         grouped.into_iter().for_each(|(path, routes)| paths.insert(path, routes).expect("the paths differ"));
         Router { server, paths, document, slots: Mutex::default() }
     }

@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use smr_admin::operations::apply::Apply;
+use smr_admin::operations::down::Down;
+use smr_admin::{Operation, Service as Target};
 use smr_cloud::DeployOptions;
 use smr_cloud::pack::upload;
 use smr_cloud::restore::{Backup, with_program};
@@ -15,19 +18,19 @@ use crate::planning::{IMAGE_FILE, PROGRAM_FILE};
 use crate::server::Failure;
 
 impl Controller {
-    /// Puts the upload of an operation into the empty directory `base`.
+    /// Puts the upload of an operation into the empty base directory of its options.
     pub(super) async fn prepare(
         &self,
         service: &Service,
         open: &Open,
         blueprint: &Blueprint,
-        base: &Path,
+        on: &Target<'_>,
     ) -> Result<(), Failure> {
         if !service.is_created {
-            self.erase_unfinished().await?;
+            self.erase_unfinished(on).await?;
         }
         let Some(name) = open.plan.as_ref().and_then(|plan| plan.spec.upload.as_ref()) else { return Ok(()) };
-        let file = self.open_blob(name).await?;
+        let (file, base) = (self.open_blob(name).await?, &on.options.base);
         let link = |to| self.server.blobs.link_to(name, &base.join(to)).map_err(Failure::of);
         match blueprint.application {
             Application::Builtin(_) => {}
@@ -35,7 +38,7 @@ impl Controller {
             Application::Image(_) => link(IMAGE_FILE)?,
             Application::Program(_) => link(PROGRAM_FILE)?,
         }
-        self.say("packing and fuzzing the application");
+        on.follower.say("packing and fuzzing the application");
         Ok(())
     }
 
@@ -44,24 +47,24 @@ impl Controller {
         &self,
         name: &Sha256,
         blueprint: &Blueprint,
-        options: DeployOptions,
+        on: &Target<'_>,
     ) -> Result<Outcome, Failure> {
-        self.erase_unfinished().await?;
-        self.say("reading the backup");
+        self.erase_unfinished(on).await?;
+        on.follower.say("reading the backup");
         let file = BufReader::new(self.open_blob(name).await?);
         let (backup, builds) = Backup::read_with_program(Path::new("the backup"), file, &self.server.home)
             .map_err(Failure::of)?;
         let options = DeployOptions {
             initial: Some(backup.initial_state()),
-            ..with_program(&backup, &builds, blueprint, options)
+            ..with_program(&backup, &builds, blueprint, on.options.clone())
         };
         drop(backup);
-        self.apply(blueprint, &options, false).await
+        Ok(Apply { blueprint, allows_less: false }.run(&Target { options: &options, ..*on }).await?.into())
     }
 
     /// No client has got the descriptor of an unfinished service, so none has stored anything in it.
-    async fn erase_unfinished(&self) -> Result<(), Failure> {
-        self.take_down(true, false).await.map(drop)
+    async fn erase_unfinished(&self, on: &Target<'_>) -> Result<(), Failure> {
+        self.take_down(Down::ERASE, on).await.map(drop)
     }
 
     async fn open_blob(&self, name: &Sha256) -> Result<File, Failure> {

@@ -1,46 +1,49 @@
-//! Performs an operation with the commands of `cloud`.
-//!
-//! The next leader performs an open operation again, from its beginning. So each can be repeated, and one
-//! that depends on the time of its beginning notes that in a memo first.
+//! Performs the open operation of a service. The next leader performs it again, from its beginning.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::time::Duration;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use smr_cloud::apply::{apply, fulfil};
+use serde_json::Value;
+use smr_admin::operations::apply::{self, Apply, Rehearse};
+use smr_admin::operations::down::Down;
+use smr_admin::{Answer, Customer, Operation, Service as Target, request_of};
 use smr_cloud::backup::{Step, backup};
-use smr_cloud::releases::{self, Consent, Report, Rollback};
+use smr_cloud::releases::Consent;
 use smr_cloud::rescue::{self, Choices, Key, Log, examine};
-use smr_cloud::{DeployError, DeployOptions, Deployed, Losses, Progress, Record, Wish, remove};
-use smr_crypto::PublicKey;
-use smr_ledger::commands::{Advance, ListAccounts};
+use smr_cloud::{DeployOptions, Losses, Wish};
+use smr_ledger::commands::ListAccounts;
 use smr_ledger::{Open, Outcome, ReleaseChoices, Rescue, Service, Work};
-use smr_plan::{Application, Blueprint, Durability};
+use smr_plan::{Blueprint, Durability};
 use smr_wire::ReplicaId;
 use tracing::warn;
 
 use super::Controller;
+use super::follower::InLedger;
 use crate::server::Failure;
-
-/// For replicas to stop in order.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Controller {
     /// An error is one of the controller, which then begins again. That of the operation is in the outcome.
     pub(super) async fn perform(&self, service: &Service, open: &Open) -> Result<Outcome, Failure> {
-        let mut outcome = match self.execute(service, open).await {
+        let follower = InLedger::new(self, open);
+        let failed = |error| Outcome { error: Some(error), ..Outcome::default() };
+        let mut outcome = match self.attempt(service, open, &follower).await {
             Ok(outcome) => outcome,
             Err(Failure::Ledger(refusal)) => return Err(refusal.into()),
-            Err(Failure::Deploy(error)) => Outcome { error: Some(cause(&error)), ..Outcome::default() },
-            Err(Failure::Other(error)) => Outcome { error: Some(error), ..Outcome::default() },
+            Err(Failure::Operation(error)) => failed(error.cause()),
+            Err(error) => failed(error.to_string()),
         };
         // It has the keys of the failed service, and its logs are in the error.
         let _ =
             std::fs::remove_dir_all(self.server.home.path().join("failed").join(self.dir.name().as_str()));
+        for warning in follower.warnings.take() {
+            if !outcome.warnings.contains(&warning) {
+                outcome.warnings.push(warning);
+            }
+        }
+        if open.work.parts().1.is_dry_run {
+            outcome.report = outcome.answer.as_ref().and_then(rehearsal);
+        }
         for text in outcome.error.iter_mut().chain(&mut outcome.report).chain(&mut outcome.warnings) {
             *text = self.server.for_customer(service, text);
         }
@@ -50,9 +53,31 @@ impl Controller {
         Ok(outcome.shortened())
     }
 
-    async fn execute(&self, service: &Service, open: &Open) -> Result<Outcome, Failure> {
-        let scratch = self.server.scratch()?;
-        let options = self.server.options(scratch.path().to_owned());
+    async fn attempt(
+        &self,
+        service: &Service,
+        open: &Open,
+        follower: &InLedger<'_>,
+    ) -> Result<Outcome, Failure> {
+        let accounts =
+            self.server.ledger.call(ListAccounts { customer: Some(service.customer.clone()) }).await?;
+        let (scratch, shown) = (self.server.scratch()?, |text: &str| self.server.for_customer(service, text));
+        let on = Target {
+            home: &self.server.home,
+            dir: &self.dir,
+            provider: &self.provider,
+            options: &self.server.options(scratch.path().to_owned()),
+            customer: Some(Customer { is_trusted: accounts.iter().any(|it| it.trusted), shown: &shown }),
+            follower,
+        };
+        match request_of(&open.work) {
+            Some(request) => Ok(request.run_on(&on).await?.into()),
+            None => self.execute(service, open, &on).await,
+        }
+    }
+
+    /// The work that needs a plan, a file or the state of the service in the ledger.
+    async fn execute(&self, service: &Service, open: &Open, on: &Target<'_>) -> Result<Outcome, Failure> {
         let planned =
             open.plan.as_ref().map(|plan| self.server.key.open::<Blueprint>(&plan.blueprint)).transpose()?;
         let planned = planned.map(|mut blueprint| {
@@ -60,154 +85,73 @@ impl Controller {
             blueprint
         });
         let plan = || planned.clone().ok_or_else(|| Failure::of("the operation has no plan"));
+        let losses = |abandons| if abandons { Losses::Allowed } else { Losses::Refused };
         let (work, ReleaseChoices { accepts_unknown_collections, parks_timers, is_dry_run }) =
-            match &open.work {
-                Work::Release(work, choices) => (&**work, *choices),
-                work => (work, ReleaseChoices::default()),
-            };
-        let options =
-            DeployOptions { consent: Consent { accepts_unknown_collections, parks_timers }, ..options };
+            open.work.parts();
         match work {
-            Work::Release(..) => Err(Failure::of("the operation has its choices twice")),
             &Work::Apply { allows_less, reverses_migrations } => {
-                let (blueprint, options) = (plan()?, DeployOptions { reverses_migrations, ..options });
-                self.prepare(service, open, &blueprint, &options.base).await?;
-                if is_dry_run {
-                    return self.rehearse(&blueprint, &options).await;
+                let consent = Consent { accepts_unknown_collections, parks_timers };
+                let options = &DeployOptions { reverses_migrations, consent, ..on.options.clone() };
+                let (blueprint, on) = (&plan()?, &Target { options, ..*on });
+                self.prepare(service, open, blueprint, on).await?;
+                match is_dry_run {
+                    true => Ok(Rehearse(blueprint).run(on).await?.into()),
+                    false => Ok(Apply { blueprint, allows_less }.run(on).await?.into()),
                 }
-                self.apply(&blueprint, &options, allows_less).await
             }
-            Work::Restore(file) => self.restore(file, &plan()?, options).await,
-            Work::Move => self.fulfil(Wish::Group(Box::new(plan()?)), &options).await,
-            Work::Rollback(to) if is_dry_run => {
-                let rollback = Rollback::to(&self.dir, &self.existing()?, *to, options)?;
-                self.rehearse(&rollback.blueprint, &rollback.options).await
-            }
-            Work::Rollback(to) => self.roll_back(open, *to, options).await,
-            Work::Replace(replicas) => self.replace(open, replicas.as_ref(), &options).await,
+            Work::Restore(file) => self.restore(file, &plan()?, on).await,
+            Work::Move => Ok(Wish::Group(Box::new(plan()?)).run(on).await?.into()),
             Work::Start => {
                 // The ledger has no description that could be applied, so this is how it gets a new smrcloud.
-                let options = DeployOptions { keeps_program: !service.is_ledger(), ..options };
-                self.apply(self.existing()?.wanted_blueprint(), &options, true).await
+                let options = &DeployOptions { keeps_program: !service.is_ledger(), ..on.options.clone() };
+                let record = on.record()?;
+                let start = Apply { blueprint: record.wanted_blueprint(), allows_less: true };
+                Ok(start.run(&Target { options, ..*on }).await?.into())
             }
-            Work::Stop { .. } if self.existing()?.blueprint.durability == Durability::Memory => {
+            Work::Stop { .. } if on.record()?.blueprint.durability == Durability::Memory => {
                 Err(Failure::of("its state is in memory only, so it cannot be stopped, only removed"))
             }
             // That would erase it.
-            Work::Stop { .. } if self.existing()?.descriptor.is_none() => {
+            Work::Stop { .. } if on.record()?.descriptor.is_none() => {
                 Err(Failure::of("its rescue is unfinished; rescue it again"))
             }
-            &Work::Stop { abandons } | &Work::Remove { abandons } => {
-                self.take_down(matches!(open.work, Work::Remove { .. }), abandons).await
+            &Work::Stop { abandons } => {
+                self.take_down(Down { losses: losses(abandons), ..Down::STOP }, on).await
             }
-            Work::Backup => self.back_up().await,
-            Work::Rescue(rescue) => self.rescue(rescue, planned.clone(), &options).await,
+            &Work::Remove { abandons } => {
+                self.take_down(Down { losses: losses(abandons), ..Down::ERASE }, on).await
+            }
+            Work::Backup => self.back_up(on).await,
+            Work::Rescue(rescue) => self.rescue(rescue, planned.clone(), on).await,
+            Work::Release(..) | Work::Rollback(_) | Work::Replace(_) | Work::Request { .. } => {
+                Err(Failure::of(
+                    "the leading server does not know this operation; the provider has to upgrade it",
+                ))
+            }
         }
     }
 
-    pub(super) async fn apply(
-        &self,
-        blueprint: &Blueprint,
-        options: &DeployOptions,
-        allows_less: bool,
-    ) -> Result<Outcome, Failure> {
-        self.check_trust(blueprint).await?;
-        let on_progress = |progress| self.advance(&progress);
-        let applying =
-            apply(&self.server.home, blueprint, options, &self.provider, allows_less, on_progress, pending());
-        Ok(outcome(&Box::pin(applying).await?))
-    }
-
-    async fn rehearse(&self, blueprint: &Blueprint, options: &DeployOptions) -> Result<Outcome, Failure> {
-        self.check_trust(blueprint).await?;
-        let on_progress = |progress: Progress| self.say(progress.words());
-        let run =
-            Box::pin(releases::rehearse(&self.dir, blueprint, options, &self.provider, &on_progress)).await?;
-        if !run.tried {
-            self.say("no current state was tried");
-        }
-        let warnings = run.rehearsal.iter().flat_map(releases::warnings).collect();
-        Ok(Outcome { warnings, report: run.rehearsal.as_ref().map(in_json), ..Outcome::default() })
-    }
-
-    /// The provider may have withdrawn its trust since the program was accepted.
-    async fn check_trust(&self, blueprint: &Blueprint) -> Result<(), Failure> {
-        let accounts =
-            self.server.ledger.call(ListAccounts { customer: Some(self.service.customer.clone()) }).await?;
-        match blueprint.application {
-            Application::Program(_) if !accounts.iter().any(|account| account.trusted) => Err(Failure::of(
-                "a Rust program cannot be confined, and the provider no longer trusts this customer",
-            )),
-            _ => Ok(()),
-        }
-    }
-
-    async fn fulfil(&self, wish: Wish, options: &DeployOptions) -> Result<Outcome, Failure> {
-        let on_progress = |progress| self.advance(&progress);
-        Ok(outcome(
-            &Box::pin(fulfil(&self.dir, wish, options, &self.provider, on_progress, pending())).await?,
-        ))
-    }
-
-    async fn roll_back(
-        &self,
-        open: &Open,
-        to: Option<u32>,
-        options: DeployOptions,
-    ) -> Result<Outcome, Failure> {
-        let (record, noted) = (self.existing()?, recalled(open));
-        let rollback = Rollback::to(&self.dir, &record, noted.or(to), options)?;
-        self.note(&rollback.to).await;
-        self.say(format!("returning from release {} to release {}", rollback.from, rollback.to));
-        self.apply(&rollback.blueprint, &rollback.options, false).await
-    }
-
-    /// Replaces those of the `replicas` that still have the keys with which the operation began.
-    async fn replace(
-        &self,
-        open: &Open,
-        replicas: Option<&BTreeSet<u16>>,
-        options: &DeployOptions,
-    ) -> Result<Outcome, Failure> {
-        let record = self.existing()?;
-        let key = |replica: u16| Some(record.replicas.get(usize::from(replica))?.public.as_ref()?.identity);
-        let asked = replicas.cloned().unwrap_or_else(|| (0..record.blueprint.replicas).collect());
-        let first: BTreeMap<u16, Option<PublicKey>> =
-            recalled(open).unwrap_or_else(|| asked.iter().map(|replica| (*replica, key(*replica))).collect());
-        self.note(&first).await;
-        let old = first.iter().filter(|(replica, first)| key(**replica) == **first);
-        let old: BTreeSet<ReplicaId> = old.map(|(replica, _)| ReplicaId(*replica)).collect();
-        if old.is_empty() && record.change.is_none() {
-            return Ok(Outcome::default());
-        }
-        self.fulfil(Wish::Replicas(old), options).await
-    }
-
-    pub(super) async fn take_down(&self, erases: bool, abandons: bool) -> Result<Outcome, Failure> {
+    pub(super) async fn take_down(&self, down: Down, on: &Target<'_>) -> Result<Outcome, Failure> {
         if !self.dir.path().exists() {
             return Ok(Outcome::default());
         }
-        let losses = if abandons { Losses::Allowed } else { Losses::Refused };
-        let removed =
-            remove(&self.server.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, losses);
-        let left = Box::pin(removed).await.map_err(Failure::of)?.left;
-        let warning = |left: &smr_cloud::provider::Left| {
+        let removed = down.perform(on).await?;
+        for left in &removed.left {
             warn!(place = %left.place, what = %left.what, "this stays at a place that is out of reach");
-            format!("the place {} is out of reach, so replica {} stays there", left.place, left.replica)
-        };
-        if erases {
+        }
+        if down.remains == Down::ERASE.remains {
             // A rescue keeps the earlier state.
             let _ = std::fs::remove_dir_all(self.dir.rescued());
         }
-        Ok(Outcome { warnings: left.iter().map(warning).collect(), ..Outcome::default() })
+        Ok(down.answer(on, &removed).into())
     }
 
-    async fn back_up(&self) -> Result<Outcome, Failure> {
-        let (record, mut draft) = (self.existing()?, self.server.blobs.draft().map_err(Failure::of)?);
+    async fn back_up(&self, on: &Target<'_>) -> Result<Outcome, Failure> {
+        let (record, mut draft) = (on.record()?, self.server.blobs.draft().map_err(Failure::of)?);
         let on_step = |step| match step {
-            Step::Checkpoint => self.say("the service takes a checkpoint"),
+            Step::Checkpoint => on.follower.say("the service takes a checkpoint"),
             Step::Written { sections, of } if sections.is_multiple_of(of / 10 + 1) => {
-                self.say(format!("{sections} of {of} parts of the state are written"));
+                on.follower.say(&format!("{sections} of {of} parts of the state are written"));
             }
             Step::Written { .. } => {}
         };
@@ -219,7 +163,7 @@ impl Controller {
         drop(file);
         let (name, bytes) = self.server.blobs.finish(draft).await.map_err(Failure::of)?;
         self.server.peers.spread(std::slice::from_ref(&name)).await;
-        self.say(format!("the backup has the state up to slot {}", made.slot));
+        on.follower.say(&format!("the backup has the state up to slot {}", made.slot));
         let warnings = Vec::from_iter(made.without_program.map(|why| format!("it lacks the program: {why}")));
         Ok(Outcome {
             backup: Some((name, bytes, self.server.key.seal(&record.blueprint))),
@@ -233,10 +177,10 @@ impl Controller {
         &self,
         rescue: &Rescue,
         to: Option<Blueprint>,
-        options: &DeployOptions,
+        on: &Target<'_>,
     ) -> Result<Outcome, Failure> {
-        if let Ok(record) = self.existing() {
-            self.check_trust(&record.blueprint).await?;
+        if let Ok(record) = on.record() {
+            on.check_trust(&record.blueprint)?;
         }
         let choices = Choices {
             without: rescue.without.iter().copied().map(ReplicaId).collect(),
@@ -249,73 +193,28 @@ impl Controller {
             to,
         };
         let examined =
-            Box::pin(examine(&self.dir, &self.provider, options, &choices)).await.map_err(Failure::of)?;
+            Box::pin(examine(&self.dir, &self.provider, on.options, &choices)).await.map_err(Failure::of)?;
         let report = Some(rescue::words::of_report(&examined.report));
         if !rescue.confirm {
             return Ok(Outcome { report, ..Outcome::default() });
         }
-        let on_progress = |progress| self.advance(&progress);
+        let on_progress = |progress| on.follower.progress(progress);
         let rescued =
-            examined.continue_service(&self.server.home, &self.provider, options, on_progress, pending());
+            examined.continue_service(&self.server.home, &self.provider, on.options, on_progress, pending());
         Ok(match Box::pin(rescued).await {
             Ok(rescued) => {
                 rescued
                     .left
                     .iter()
                     .for_each(|it| warn!(place = %it.place, what = %it.what, "this stays after a rescue"));
-                Outcome { report, ..outcome(&rescued.deployed) }
+                Outcome { report, ..apply::answer(on, &rescued.deployed).into() }
             }
             Err(error) => Outcome { report, error: Some(error.to_string()), ..Outcome::default() },
         })
     }
-
-    fn advance(&self, progress: &Progress) {
-        self.store()
-            .unwrap_or_else(|error| warn!(%error, service = self.service.id, "cannot store the files"));
-        match progress {
-            // No replica has started yet. The next leader needs the key in order to erase those that do.
-            Progress::Prepared { .. } => self.writer.flush(),
-            Progress::Found { .. } => {}
-            Progress::NoStartAtBoot { .. } => warn!("{}", progress.words()),
-            _ => self.say(progress.words()),
-        }
-    }
-
-    pub(super) fn say(&self, line: impl Into<String>) {
-        let line = line.into();
-        if self.said.replace(line.clone()) != line {
-            let lines = vec![self.server.for_customer(&self.service, &line)];
-            self.writer.send(Advance { service: self.service.id, lines, memo: None });
-        }
-    }
-
-    async fn note(&self, memo: &impl Serialize) {
-        let memo = Some(serde_json::to_string(memo).expect("plain data"));
-        self.writer.write(Advance { service: self.service.id, lines: Vec::new(), memo }).await;
-    }
-
-    fn existing(&self) -> Result<Record, Failure> {
-        self.record()?.ok_or_else(|| Failure::of("the provider has lost the files of the service"))
-    }
 }
 
-fn recalled<T: DeserializeOwned>(open: &Open) -> Option<T> {
-    serde_json::from_str(open.memo.as_ref()?).ok()
-}
-
-fn outcome(deployed: &Deployed) -> Outcome {
-    let error = Some(deployed.shortfalls().join("\n")).filter(|shortfalls| !shortfalls.is_empty());
-    Outcome { error, warnings: deployed.warnings(), ..Outcome::default() }
-}
-
-fn in_json(report: &Report) -> String {
-    serde_json::to_string(report).expect("plain data")
-}
-
-/// Without the advice about files on the server.
-fn cause(error: &DeployError) -> String {
-    match error {
-        DeployError::Failed { error, .. } | DeployError::NotResumed { error, .. } => error.to_string(),
-        error => error.to_string(),
-    }
+/// That of a dry run, in JSON.
+fn rehearsal(answer: &Answer) -> Option<String> {
+    Some(serde_json::from_str::<Value>(&answer.document).ok()?.get("rehearsal")?.to_string())
 }

@@ -5,12 +5,16 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
+use smr_admin::operations::apply::Rehearse;
+use smr_admin::operations::withdraw::Withdraw;
+use smr_admin::{Mode, Operation};
 use smr_cloud::apply::{change_plan, dry_run, occupied_place, try_creation_lock};
-use smr_cloud::{DeployOptions, Lock, Preparation, RecordStore, ServiceDir, Stage, Wish, remove_unfinished};
+use smr_cloud::{DeployOptions, Lock, Preparation, RecordStore, ServiceDir, Stage, remove_unfinished};
 use smr_plan::{Blueprint, ServiceName};
 
-use super::rehearsal::{self, ConsentFlags};
-use super::{atomicity, change_words, down, plan, replace, up};
+use super::rehearsal::ConsentFlags;
+use super::{atomicity, change_words, down, plan, up};
+use crate::administration::{Administration, Local, show};
 use crate::input::directory_of;
 use crate::output::{Output, Trouble};
 use crate::services;
@@ -65,7 +69,7 @@ impl Apply {
                 .help("`smrcloud up` with the description starts it, and then changes it in the same way"));
         }
         if self.withdraw {
-            return replace::fulfil(&service, Wish::Withdrawal, output);
+            return show(&Local.submit(blueprint.name.as_str(), &Withdraw {}, output)?, Mode::Change, output);
         }
         let options = services::options(directory_of(&self.description))?;
         let options = DeployOptions {
@@ -82,7 +86,7 @@ impl Apply {
             let changes = services::runtime()?.block_on(dry_run(&service, &blueprint, &options, &places));
             let mut changes = changes.map_err(Trouble::new)?;
             let asked = blueprint.for_existing_service(&record.blueprint);
-            match rehearsal::dry_run(&service, &asked, &options, output)? {
+            match Local::on(&service, &options, output, async |it| Rehearse(&asked).perform(it).await)? {
                 Ok(rehearsed) => changes.rehearsal = rehearsed.rehearsal,
                 Err(error) => changes.fails = Some(format!("it keeps its program: {error}")),
             }

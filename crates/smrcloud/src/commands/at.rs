@@ -1,63 +1,75 @@
-//! The usual commands with `--at`: an offer administers the service, and this machine only asks for it.
+//! `--at` for the commands that submit no request: clients, commands with files, and an offer's own.
 
-mod changes;
 mod recovery;
 mod submission;
-mod views;
 
-use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
+use smr_admin::{Answer, Mode};
 use smr_ledger::Operation;
-use tempfile::NamedTempFile;
 use ureq::http::Method;
 
-use super::{Verb, operations};
-use crate::offer::{Offer, Payload, client_key_file};
-use crate::output::{Code, Output, Trouble};
-use crate::services;
+use super::{
+    apply, audit, backup, backups, bench, call, consumers, customers, deliver, gateway, import, operations,
+    places, plan, rescue, restore, tokens, up, usage, watch,
+};
+use crate::administration::{Administration, Anywhere, follow, path, refuse_flags, show, with_fields};
+use crate::offer::{Offer, Payload};
+use crate::output::{Output, Trouble};
 
-pub(crate) fn run(verb: Verb, url: &str, output: Output) -> Result<ExitCode, Trouble> {
-    let offer = Offer::at(Some(url))?;
-    let at = At { offer: &offer, output };
-    match verb {
-        Verb::Plan(plan) => at.plan(&plan),
-        Verb::Up(up) => at.up(&up),
-        Verb::Apply(apply) => at.apply(&apply),
-        Verb::Status(status) => at.status(&status),
-        Verb::Logs(logs) => at.logs(&logs),
-        Verb::Timers(timers) => timers.run_with(output, |service, request| {
-            offer.ask(&Method::POST, &path(service, "/timers")?, &Payload::of(request))
-        }),
-        Verb::Releases(releases) => at.releases(&releases),
-        Verb::Descriptor(descriptor) => at.descriptor(&descriptor),
-        Verb::Rollback(rollback) => at.roll_back(&rollback),
-        Verb::Replace(replace) => at.replace(replace),
-        Verb::Rejuvenate(rejuvenate) => at.rejuvenate(&rejuvenate),
-        Verb::Down(down) => at.down(&down),
-        Verb::Backup(backup) => at.back_up(&backup),
-        Verb::Restore(restore) => at.restore(&restore),
-        Verb::Rescue(rescue) => at.rescue(rescue),
-        Verb::Call(mut call) => {
-            at.as_client(&mut call.service, &mut call.key).and_then(|_file| call.run(output))
+/// Each of these commands has the arguments `service` and `key`, in the named field or by itself.
+macro_rules! clients {
+    ($($command:ty $(: $field:ident)?),+) => {$(
+        impl Anywhere for $command {
+            fn run_with(mut self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+                let _descriptor = at.connect(&mut self$(.$field)?.service, &mut self$(.$field)?.key)?;
+                self.run(output)
+            }
         }
-        Verb::Bench(mut bench) => {
-            at.as_client(&mut bench.service, &mut bench.key).and_then(|_file| bench.run(output))
+    )+};
+}
+
+clients! {
+    call::Call, bench::Bench, gateway::Gateway, import::Import,
+    watch::Watch: of, deliver::Deliver: of, consumers::Consumers: of
+}
+
+/// At an offer, the named method of [`At`] transfers the files of each of these commands.
+macro_rules! with_files {
+    ($($command:ty: $method:ident),+) => {$(
+        impl Anywhere for $command {
+            fn run_with(self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+                match at.offer() {
+                    Some(offer) => At { offer, output }.$method(&self),
+                    None => self.run(output),
+                }
+            }
         }
-        Verb::Gateway(mut it) => at.as_client(&mut it.service, &mut it.key).and_then(|_file| it.run(output)),
-        Verb::Operations(verb) => verb.run_at(&offer, output),
-        Verb::Backups(verb) => verb.run_at(&offer, output),
-        Verb::Tokens(verb) => verb.run_at(&offer, output),
-        Verb::Usage(verb) => verb.run_at(&offer, output),
-        Verb::Audit(verb) => verb.run_at(&offer, output),
-        Verb::Customers(verb) => verb.run_at(&offer, output),
-        Verb::Places(verb) => verb.run_at(&offer, output),
-        Verb::Drain(_) => {
-            Err(not_offered("this command").help("the provider types `smrcloud places --drain PLACE`"))
+    )+};
+}
+
+with_files! {
+    plan::Plan: plan, up::Up: up, apply::Apply: apply,
+    backup::Backup: back_up, restore::Restore: restore, rescue::Rescue: rescue
+}
+
+/// Without `--at`, these commands take the only offer with a login.
+macro_rules! only_at_offers {
+    ($($command:ty),+) => {$(
+        impl Anywhere for $command {
+            fn run_with(self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+                match at.offer() {
+                    Some(offer) => self.run_at(offer, output),
+                    None => self.run_at(&Offer::at(None)?, output),
+                }
+            }
         }
-        _ => Err(not_offered("this command")),
-    }
+    )+};
+}
+
+only_at_offers! {
+    operations::Operations, backups::Backups, tokens::Tokens, usage::Usage, audit::Audit,
+    customers::Customers, places::Places
 }
 
 struct At<'a> {
@@ -67,39 +79,16 @@ struct At<'a> {
 
 impl At<'_> {
     /// Opens an operation, and follows it to its success.
-    fn operate(&self, method: &Method, path: &str, payload: &Payload<'_>) -> Result<Operation, Trouble> {
-        operations::follow(self.offer, self.offer.ask(method, path, payload)?, self.output)
+    fn operate(
+        &self,
+        method: &Method,
+        path: &str,
+        payload: &Payload<'_>,
+    ) -> Result<(Operation, Answer), Trouble> {
+        follow(self.offer, self.offer.ask(method, path, payload)?, self.output)
     }
 
-    fn done(&self, operation: &Operation, words: &str) -> Result<ExitCode, Trouble> {
-        let words = format!("{} {words}", operation.service);
-        self.output.result(operation, |_| crate::output::fitted(&words)).map_err(|lost| lost.but(words))?;
-        Ok(ExitCode::SUCCESS)
+    fn done(&self, (operation, answer): (Operation, Answer)) -> Result<ExitCode, Trouble> {
+        show(&with_fields(answer, &operation), Mode::Change, self.output)
     }
-
-    /// Turns the arguments of a client into the descriptor of the service and the key of the login. The
-    /// client calls the replicas itself, and verifies their answers.
-    fn as_client(&self, service: &mut String, key: &mut Option<PathBuf>) -> Result<NamedTempFile, Trouble> {
-        let descriptor: serde_json::Value = self.offer.get(&path(service, "/descriptor?full=true")?)?;
-        let mut file = NamedTempFile::with_suffix(".json").map_err(Trouble::new)?;
-        file.write_all(descriptor.to_string().as_bytes()).map_err(Trouble::new)?;
-        *service = file.path().display().to_string();
-        key.get_or_insert(client_key_file()?);
-        Ok(file)
-    }
-}
-
-/// The route of a service, with the `rest`.
-fn path(service: &str, rest: &str) -> Result<String, Trouble> {
-    services::no_description(service)?;
-    Ok(format!("services/{}{rest}", services::name(service)?))
-}
-
-/// Refuses the first flag that is set.
-fn refuse_flags<const N: usize>(flags: [(&str, bool); N]) -> Result<(), Trouble> {
-    flags.into_iter().find(|(_, is_set)| *is_set).map_or(Ok(()), |(flag, _)| Err(not_offered(flag)))
-}
-
-fn not_offered(what: &str) -> Trouble {
-    Trouble::new(format!("{what} does not work with --at")).code(Code::Arguments)
 }

@@ -21,10 +21,6 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         let customer = self.customer.map(|name| format!("&customer={name}")).unwrap_or_default();
         let mut entries: Vec<AuditEntry> = Vec::new();

@@ -20,10 +20,6 @@ pub(crate) struct Backups {
 }
 
 impl Backups {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         self.remove
             .map_or(Ok(()), |id| offer.ask(&Method::DELETE, &format!("backups/{id}"), &Payload::Nothing))?;

@@ -4,39 +4,115 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
-use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
+use smr_admin::AnyRequest;
 
-use super::Verb;
+use super::{Verb, listed};
+use crate::administration::{Administration, Local, not_offered};
 use crate::arguments::NAME;
+use crate::environment::{self, Unset};
+use crate::offer::Offer;
 use crate::output::{self, Code, Output, Trouble};
 
-/// Replicated services that answer correctly while machines crash, corrupt data or are taken over.
-#[derive(Parser)]
-#[command(name = NAME, version, arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    /// Print JSON, for programs.
-    #[arg(long, global = true)]
-    pub(crate) json: bool,
-    /// Act at this offer, after `smrcloud login`.
-    #[arg(long, global = true, value_name = "URL")]
-    pub(crate) at: Option<String>,
-    #[command(subcommand)]
-    pub(crate) verb: Verb,
+    pub(crate) output: Output,
+    at: Option<String>,
+    takes_at: bool,
+    action: Action,
     /// The argument `service` of the verb, if it has one.
-    #[arg(skip)]
-    pub(crate) service: Option<String>,
+    service: Option<String>,
+}
+
+enum Action {
+    Verb(Box<Verb>),
+    Request(Box<dyn AnyRequest>),
 }
 
 impl Arguments {
     /// The first of the `words` is the program. A request for help is an error, too.
     pub(crate) fn read(words: &[OsString]) -> Result<Arguments, clap::Error> {
-        let command = Arguments::command();
-        let help = help_template(&command);
-        let mut matches = command.help_template(help).try_get_matches_from(words)?;
+        let mut program = Arguments::command();
+        let matches = program.try_get_matches_from_mut(words)?;
         let mut levels = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1));
         let service = levels.find_map(|level| level.try_get_one::<String>("service").ok()?).cloned();
-        Ok(Arguments { service, ..Arguments::from_arg_matches_mut(&mut matches)? })
+        let (name, own) = matches.subcommand().expect("it is required");
+        let action = match listed::all().iter().find(|listed| listed.command.get_name() == name) {
+            Some(listed) => Action::Request((listed.read)(own)?),
+            None => Action::Verb(Box::new(Verb::from_arg_matches(&matches)?)),
+        };
+        let takes_at = program.find_subcommand(name).is_some_and(lists_at);
+        let output = Output { json: matches.get_flag("json") };
+        Ok(Arguments { output, at: matches.get_one("at").cloned(), takes_at, action, service })
     }
+
+    pub(super) fn command() -> Command {
+        let json = Arg::new("json").long("json").global(true).action(ArgAction::SetTrue);
+        let groups = groups();
+        Command::new(NAME)
+            .about("Replicated services that answer correctly while machines crash, corrupt data or are taken over")
+            .version(env!("CARGO_PKG_VERSION"))
+            .subcommand_required(true)
+            .arg_required_else_help(true)
+            .args([json.help("Print JSON, for programs"), at()])
+            .help_template(help_template(&groups))
+            .subcommands(groups.into_iter().flat_map(|(_, verbs)| verbs))
+    }
+
+    pub(crate) fn run(self) -> Result<ExitCode, Trouble> {
+        let administration: &dyn Administration = match &self.at {
+            Some(url) if self.takes_at => &Offer::at(Some(url))?,
+            Some(_) if matches!(self.verb(), Some(Verb::Drain(_))) => {
+                return Err(
+                    not_offered("this command").help("the provider types `smrcloud places --drain PLACE`")
+                );
+            }
+            Some(_) => return Err(not_offered("this command")),
+            None => self.prepare().map(|()| &Local)?,
+        };
+        match self.action {
+            Action::Verb(verb) => verb.run(administration, self.output),
+            Action::Request(request) => {
+                administration.run(&self.service.expect("it is required"), &*request, self.output)
+            }
+        }
+    }
+
+    /// Makes this process, and those that it starts, independent of the caller's shell.
+    fn prepare(&self) -> Result<(), Trouble> {
+        let unset =
+            if matches!(self.verb(), Some(Verb::Supervise(_))) { Unset::Kept } else { Unset::Removed };
+        self.service.as_ref().map_or(Ok(()), |service| environment::enter(service, unset))?;
+        // A background process would keep a lock or a pipe of the caller open for ever. The arguments of the
+        // application in `try` may name such files.
+        if !matches!(self.verb(), Some(Verb::Try(_) | Verb::TrialReplica(_))) {
+            close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
+        }
+        Ok(())
+    }
+
+    fn verb(&self) -> Option<&Verb> {
+        if let Action::Verb(verb) = &self.action { Some(verb) } else { None }
+    }
+}
+
+fn at() -> Arg {
+    Arg::new("at").long("at").global(true).value_name("URL").help("Act at this offer, after `smrcloud login`")
+}
+
+fn lists_at(verb: &Command) -> bool {
+    verb.get_arguments().any(|arg| arg.get_id() == "at" && !arg.is_hide_set())
+}
+
+/// Each heading of the help, with its commands. `--at` may precede any command, so all have to parse it.
+fn groups() -> Vec<(&'static str, Vec<Command>)> {
+    let (verbs, listed) = (Verb::augment_subcommands(Command::new(NAME)), listed::all());
+    let mut verbs = verbs.get_subcommands().cloned();
+    let group = |&(heading, take_at): &(&'static str, &[bool])| {
+        let own = take_at.iter().zip(&mut verbs).map(|(takes_at, verb)| verb.arg(at().hide(!takes_at)));
+        let listed = listed.iter().filter(|it| it.heading == heading).map(|it| it.command.clone().arg(at()));
+        (heading, own.chain(listed).collect())
+    };
+    Verb::GROUPS.iter().map(group).collect()
 }
 
 /// Prints the requested help, or the mistake in the `words`.
@@ -59,18 +135,16 @@ pub(crate) fn show(error: clap::Error, words: &[OsString]) -> ExitCode {
 }
 
 /// The help of the program. `clap` has only one heading for all commands.
-fn help_template(command: &Command) -> String {
-    let visible = || command.get_subcommands().filter(|verb| !verb.is_hide_set());
-    let width = visible().map(|verb| verb.get_name().len()).max().unwrap_or_default();
-    let line = |variant: &&str| {
-        let verb = visible().find(|verb| verb.get_name().replace('-', "").eq_ignore_ascii_case(variant))?;
-        Some(format!("  {:width$}  {}\n", verb.get_name(), verb.get_about()?))
-    };
-    let group = |(heading, variants): &(&str, &[&str])| {
-        let lines: String = variants.iter().filter_map(line).collect();
+fn help_template(groups: &[(&str, Vec<Command>)]) -> String {
+    let is_visible = |verb: &&Command| !verb.is_hide_set();
+    let visible = groups.iter().flat_map(|(_, verbs)| verbs).filter(is_visible);
+    let width = visible.map(|verb| verb.get_name().len()).max().unwrap_or_default();
+    let line = |verb: &Command| Some(format!("  {:width$}  {}\n", verb.get_name(), verb.get_about()?));
+    let group = |(heading, verbs): &(&str, Vec<Command>)| {
+        let lines: String = verbs.iter().filter(is_visible).filter_map(line).collect();
         (!lines.is_empty()).then(|| format!("{heading}:\n{lines}\n"))
     };
-    let groups: String = Verb::GROUPS.iter().filter_map(group).collect();
+    let groups: String = groups.iter().filter_map(group).collect();
     format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{groups}Options:\n{{options}}\n\n\
          `{NAME} help COMMAND` explains a command and its flags."
@@ -154,6 +228,36 @@ mod tests {
                 .extend(command.get_subcommands().map(|verb| (format!("{line} {}", verb.get_name()), verb)));
             let help = output::fitted(&refusal(&format!("help {line}")).to_string());
             assert_eq!(help.lines().find(|line| line.chars().count() > WIDTH), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn each_command_for_a_service_lists_at_unless_it_needs_the_machines_or_the_key() {
+        let program = Arguments::command();
+        assert!(listed::all().iter().all(|it| program.find_subcommand(it.command.get_name()).is_some()));
+        let mut local = Vec::new();
+        for verb in program.get_subcommands().filter(|verb| !verb.is_hide_set()) {
+            let help = refusal(&format!("help {}", verb.get_name())).to_string();
+            assert_eq!(help.contains("--at <URL>"), lists_at(verb), "{help}");
+            let mut arguments = verb.get_subcommands().chain([verb]).flat_map(Command::get_arguments);
+            if !lists_at(verb) && arguments.any(|arg| arg.get_id() == "service") {
+                local.push(verb.get_name());
+            }
+        }
+        assert_eq!(local, ["drain", "administrator", "service", "supervise", "zone"]);
+    }
+
+    #[test]
+    fn at_stands_before_or_after_a_command() {
+        for (line, takes_at) in [
+            ("--at u status", true),
+            ("pause kv put --at u", true),
+            ("tokens revoke 1 --at u", true),
+            ("--at u zone key", false),
+            ("zone key --at u", false),
+        ] {
+            let read = Arguments::read(&words(line)).expect(line);
+            assert_eq!((read.at.as_deref(), read.takes_at), (Some("u"), takes_at), "{line}");
         }
     }
 

@@ -4,16 +4,15 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use smr_admin::operations::status::consumers::render;
 use smr_client::{Client, StreamEvent};
-use smr_cloud::words::utc;
 use smr_gateway::event_json;
 use smr_transport::untrusted::one_line;
-use smr_wire::Timestamp;
 use smr_wire::delivery::{self, DeliveryStatus};
 use smr_wire::stream::{Answer, ConsumerStatus, ConsumerVerb, SetAside, Verb};
 
 use super::watch::line;
-use crate::output::{Output, Trouble, fitted, print, table};
+use crate::output::{Output, Trouble, print};
 use crate::streams::StreamArgs;
 
 #[derive(Args)]
@@ -22,7 +21,7 @@ use crate::streams::StreamArgs;
 #[command(group(ArgGroup::new("many").args(["clear", "redeliver"])))]
 pub(crate) struct Consumers {
     #[command(flatten)]
-    of: StreamArgs,
+    pub(super) of: StreamArgs,
     /// Print the events that this consumer has set aside.
     #[arg(long, value_name = "CONSUMER")]
     aside: Option<String>,
@@ -157,46 +156,4 @@ impl Consumers {
     async fn ask(&self, client: &Client, verb: Verb) -> Result<Answer, Trouble> {
         client.stream(&self.of.stream, verb).await.map_err(|failure| self.of.trouble(&failure))
     }
-}
-
-/// `deliveries` gives those of a stream.
-pub(super) fn render<'a>(
-    consumers: &[ConsumerStatus],
-    deliveries: impl Fn(&str) -> &'a [DeliveryStatus],
-) -> String {
-    let row = |it: &ConsumerStatus| {
-        let lost = if it.behind > 0 { "events were trimmed" } else { "" };
-        let since = it.waiting_since_ms.map_or_else(|| lost.to_owned(), |ms| utc(Timestamp(ms)));
-        let name = format!("{}/{}", it.stream, it.consumer);
-        [name, it.acknowledged.to_string(), it.behind.to_string(), it.aside.to_string(), since]
-    };
-    let head = ["consumer", "acknowledged", "behind", "aside", "waiting since (UTC)"];
-    let mut lines = vec![table(head, consumers.iter().map(row))];
-    for it in consumers {
-        let delivery = deliveries(&it.stream).iter().filter(|delivery| delivery.consumer == it.consumer);
-        let remarks = delivery.flat_map(|delivery| remarks(it, delivery));
-        lines.extend(remarks.map(|remark| fitted(&format!("{}/{}: {remark}", it.stream, it.consumer))));
-    }
-    lines.join("\n")
-}
-
-fn remarks(consumer: &ConsumerStatus, delivery: &DeliveryStatus) -> Vec<String> {
-    let DeliveryStatus { number, failures, reason, retry_at_ms, redeliveries, .. } = delivery;
-    let mut remarks = Vec::new();
-    if *failures > 0 {
-        let next = retry_at_ms.map(|ms| format!(" The next one is due at {} UTC.", utc(Timestamp(ms))));
-        remarks.push(format!(
-            "attempt {failures} at event {number} failed: {}.{} `smrcloud consumers --skip` sets the event aside.",
-            one_line(reason),
-            next.unwrap_or_default()
-        ));
-    }
-    if *redeliveries > 0 {
-        remarks.push(format!("events that wait for their redelivery: {redeliveries}"));
-    }
-    if u64::from(consumer.aside) > *redeliveries {
-        let advice = "`smrcloud consumers --aside` lists them, and `--redeliver` delivers them again.";
-        remarks.push(format!("events are set aside. {advice}"));
-    }
-    remarks
 }

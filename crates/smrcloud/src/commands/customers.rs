@@ -55,10 +55,6 @@ enum Verb {
 }
 
 impl Customers {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         let all = || offer.get::<Vec<Account>>("customers");
         match self.verb {

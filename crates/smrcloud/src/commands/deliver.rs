@@ -42,7 +42,7 @@ const SECRETS_BYTES_MAX: usize = 4 << 10;
 #[derive(Args)]
 pub(crate) struct Deliver {
     #[command(flatten)]
-    of: StreamArgs,
+    pub(super) of: StreamArgs,
     /// The URL of the receiver. An answer from 200 to 299 acknowledges an event, and 410 ends this command.
     #[arg(long, value_name = "URL")]
     to: String,

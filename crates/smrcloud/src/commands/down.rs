@@ -2,65 +2,70 @@
 
 use std::fmt::Display;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Args;
-use smr_cloud::provider::{Ending, Left};
-use smr_cloud::{Home, Losses, Provider, RecordStore, Removed, remove, running};
+use smr_admin::operations::down;
+pub(crate) use smr_admin::operations::down::{STOP_TIMEOUT, words};
+use smr_admin::{Answer, Error, Mode, Operation, Service};
+use smr_cloud::{Losses, running};
 use smr_plan::{Durability, ServiceName};
+use ureq::http::Method;
 
+use crate::administration::{Administration, Anywhere, Local, follow, path, show, with_fields};
+use crate::offer::{Offer, Payload};
 use crate::output::{Output, Trouble, ask, fitted};
 use crate::services;
-use smr_cloud::words::listed;
-
-/// Time limit for replicas to stop in order.
-pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub(crate) struct Down {
     /// The service's name.
-    pub(super) service: String,
+    service: String,
     /// Delete everything about it: its state, its keys, its logs.
     #[arg(long)]
-    pub(super) erase: bool,
+    erase: bool,
     /// Give up machines that are out of reach, though the service could continue there. Use this only if
     /// they are lost for good.
     #[arg(long)]
-    pub(super) abandon: bool,
+    abandon: bool,
     /// Do not ask before the state of a service with durability = "memory" is deleted.
     #[arg(long)]
     yes: bool,
 }
 
-impl Down {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let (home, name) = (services::home()?, services::name(&self.service)?);
-        let (runtime, provider) = (services::runtime()?, services::places()?);
-        let losses = if self.abandon { Losses::Allowed } else { Losses::Refused };
-        let is_answered = self.erase || self.yes;
-        let deletes_state = || runtime.block_on(deletes_state(&home, &name, &provider));
-        if !is_answered && deletes_state() && !is_wanted(&name, output) {
-            return Err(Trouble::new(format!("{name} was left as it is")));
-        }
-        let removing = runtime.block_on(remove(&home, &name, &provider, STOP_TIMEOUT, self.erase, losses));
-        let removed = removing.map_err(|error| trouble(&error, error.help()))?;
-        let written = output.result(&removed, words);
-        if !self.abandon {
-            reached_all(&removed)?;
-        }
-        written.map_err(|lost| lost.but(format!("{name} is down")))?;
-        Ok(ExitCode::SUCCESS)
+impl Anywhere for Down {
+    fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+        let answer = match administration.offer() {
+            Some(offer) => self.ask(offer, output)?,
+            None => self.perform(output)?,
+        };
+        show(&answer, Mode::Change, output)
     }
 }
 
-/// Fails if replicas stay on machines that are out of reach.
-pub(super) fn reached_all(removed: &Removed) -> Result<(), Trouble> {
-    if removed.left.is_empty() {
-        return Ok(());
+impl Down {
+    fn ask(&self, offer: &Offer, output: Output) -> Result<Answer, Trouble> {
+        let (method, route) = if self.erase { (&Method::DELETE, "") } else { (&Method::POST, "/stop") };
+        let route = path(&self.service, &format!("{route}?abandon={}", self.abandon))?;
+        let (operation, answer) = follow(offer, offer.ask(method, &route, &Payload::Nothing)?, output)?;
+        Ok(with_fields(answer, &operation))
     }
-    let replicas = listed(removed.left.iter().map(|left| &left.replica));
-    let undone = if removed.kept.is_none() { "erased" } else { "stopped" };
-    Err(Trouble::new(format!("these replicas are out of reach, and were not {undone}: {replicas}")))
+
+    fn perform(&self, output: Output) -> Result<Answer, Trouble> {
+        let name = services::name(&self.service)?;
+        let losses = if self.abandon { Losses::Allowed } else { Losses::Refused };
+        let down = down::Down { losses, ..if self.erase { down::Down::ERASE } else { down::Down::STOP } };
+        Ok(Local::on(
+            &services::home()?.service(&name),
+            &services::options(".")?,
+            output,
+            async |service| {
+                if !self.erase && !self.yes && deletes_state(service).await && !is_wanted(&name, output) {
+                    return Err(Error::failed(format!("{name} was left as it is")));
+                }
+                down.run(service).await
+            },
+        )??)
+    }
 }
 
 /// An error with advice, if there is any.
@@ -74,9 +79,9 @@ pub(crate) fn trouble(error: impl Display, help: Option<String>) -> Trouble {
 
 /// Whether stopping the service deletes its state. Errors of reading the record are ignored here, because
 /// stopping the service reports them.
-async fn deletes_state(home: &Home, name: &ServiceName, provider: &dyn Provider) -> bool {
-    let Ok(Some(record)) = home.service(name).record() else { return false };
-    record.blueprint.durability == Durability::Memory && !running(provider, &record).await.is_empty()
+async fn deletes_state(service: &Service<'_>) -> bool {
+    let Ok(record) = service.record() else { return false };
+    record.blueprint.durability == Durability::Memory && !running(service.provider, &record).await.is_empty()
 }
 
 /// Warns that the state is about to be deleted. On a terminal, the user decides.
@@ -88,31 +93,4 @@ fn is_wanted(name: &ServiceName, output: Output) -> bool {
     }
     let question = fitted(&format!("{warning}\nStop it (`--yes` answers this beforehand)? [y/N]"));
     ask(&question).is_ok_and(|answer| matches!(answer.trim(), "y" | "Y" | "yes"))
-}
-
-pub(crate) fn words(removed: &Removed) -> String {
-    let ended =
-        removed.endings.iter().filter(|ending| matches!(ending, Ending::Asked | Ending::Forced)).count();
-    let data = match &removed.kept {
-        None => "their data is removed".to_owned(),
-        Some(dir) => format!(
-            "what it has on disk stays in {}. `smrcloud up` with its description continues it; `smrcloud down {} --erase` \
-             removes it",
-            dir.display(),
-            removed.name
-        ),
-    };
-    let left = removed.left.iter().map(|Left { replica, place, what }| {
-        let then = match &removed.kept {
-            None => "Remove it by hand",
-            Some(_) => "Repeat this",
-        };
-        format!("\n{place} is out of reach, so {what} of replica {replica} stays. {then} once the machine is back.")
-    });
-    let disks = removed.disks.iter().map(|disk| {
-        let (dir, replica) = (disk.dir.display(), disk.replica);
-        format!("\n{dir} stays, with the keys and data of replica {replica}. Delete it yourself.")
-    });
-    let lost: String = left.chain(disks).collect();
-    format!("{} is down: replicas ended: {ended}; {data}{lost}", removed.name)
 }

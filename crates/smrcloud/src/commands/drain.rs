@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::Args;
+use smr_admin::{Mode, Operation};
 use smr_cloud::apply::{drain_plan, dry_run_of};
 use smr_cloud::{DeployError, ServiceDir, Wish, abandon};
 use smr_plan::PlaceName;
 
-use super::{change_words, replace};
+use super::change_words;
+use crate::administration::{Local, show};
 use crate::output::{Output, Trouble, fitted};
 use crate::services;
 
@@ -53,7 +55,8 @@ impl Drain {
         if let Some(why) = plan.weaker.filter(|_| !self.yes) {
             return Err(Trouble::new(DeployError::Weaker { name: plan.name, why }));
         }
-        replace::fulfil(&service, wish, output)
+        let answer = Local::on(&service, &services::options(".")?, output, async |it| wish.run(it).await)??;
+        show(&answer, Mode::Change, output)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::services;
 #[derive(Args)]
 pub(crate) struct Import {
     /// The service's name, or a file of `smrcloud descriptor --full`.
-    service: String,
+    pub(super) service: String,
     /// A client URL of etcd, such as https://10.0.0.1:2379.
     #[arg(long, value_name = "URL", value_parser = url)]
     from_etcd: Uri,
@@ -31,7 +31,7 @@ pub(crate) struct Import {
     tls_key: Option<PathBuf>,
     /// Call the service with the client key in this file, as `gateway` does.
     #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
 }
 
 impl Import {

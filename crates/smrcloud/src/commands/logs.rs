@@ -2,57 +2,45 @@
 
 use std::ops::ControlFlow;
 use std::process::ExitCode;
-use std::thread::sleep;
-use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use smr_cloud::logs::{self, Line};
+use smr_cloud::logs::Line;
+use smr_cloud::words::listed;
 use smr_wire::ReplicaId;
 
+use crate::administration::{Administration, Anywhere};
 use crate::output::{Output, Trouble, Unwritten, stream};
-use crate::services;
-use smr_cloud::words::listed;
-
-const POLL: Duration = Duration::from_millis(250);
 
 #[derive(Args)]
 pub(crate) struct Logs {
     /// The service's name.
-    pub(super) service: String,
+    service: String,
     /// The number of a replica; without one, the logs of all replicas are merged.
-    pub(super) replica: Option<u16>,
+    replica: Option<u16>,
     /// Continue with new lines until Ctrl-C.
     #[arg(short, long)]
-    pub(super) follow: bool,
+    follow: bool,
     /// Print at most this many earlier lines.
     #[arg(long, value_name = "N", default_value_t = 100)]
-    pub(super) lines: usize,
+    lines: usize,
 }
 
-impl Logs {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let (service, record) = services::service(&self.service)?;
-        let (only, count) = (self.replica.map(ReplicaId), record.replicas.len());
-        if let Some(replica) = only.filter(|replica| replica.index() >= count) {
-            return Err(Trouble::new(format!("{} has no replica {replica}", self.service))
-                .help(format!("its replicas have the numbers 0 to {}", count.saturating_sub(1))));
-        }
-        let (runtime, provider) = (services::runtime()?, services::places()?);
-        let mut logs = logs::Logs::new(service.clone(), only);
+impl Anywhere for Logs {
+    fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+        let mut logs = administration.logs(&self.service, self.replica.map(ReplicaId))?;
         let mut lines_max = self.lines;
         loop {
-            let lines = runtime.block_on(logs.read(&provider, lines_max)).map_err(Trouble::new)?;
+            let (lines, out_of_reach) = logs.read(lines_max)?;
             let shown = show(output, &lines)?;
-            if !self.follow && !logs.out_of_reach.is_empty() {
-                let replicas = listed(&logs.out_of_reach);
+            if !self.follow && !out_of_reach.is_empty() {
+                let replicas = listed(&out_of_reach);
                 return Err(Trouble::new(format!("the logs of these replicas are out of reach: {replicas}")));
             }
-            if shown.is_break() || !self.follow || !service.path().exists() {
+            if shown.is_break() || !self.follow || !logs.wait() {
                 return Ok(ExitCode::SUCCESS);
             }
             lines_max = usize::MAX;
-            sleep(POLL);
         }
     }
 }
@@ -68,12 +56,12 @@ fn show(output: Output, lines: &[Line]) -> Result<ControlFlow<()>, Unwritten> {
     stream(&lines.iter().map(text).collect::<Vec<_>>().join("\n"))
 }
 
-/// The entry of a replica that logs JSON, or the text of another line.
+/// The line with its time. If a replica logs JSON, the document also has the fields of the entry.
 fn document(line: &Line) -> Value {
-    let mut document = match serde_json::from_str(&line.text) {
-        Ok(Value::Object(entry)) => Value::Object(entry),
-        _ => json!({ "timestamp": line.time, "line": line.text }),
-    };
+    let mut document = json!({ "timestamp": line.time, "line": line.text });
+    if let Ok(Value::Object(entry)) = serde_json::from_str(&line.text) {
+        entry.into_iter().for_each(|(name, value)| document[name] = value);
+    }
     document["replica"] = line.replica.0.into();
     document
 }
@@ -87,7 +75,11 @@ mod tests {
         let document = |text: &str| {
             document(&Line { replica: ReplicaId(2), time: "now".to_owned(), text: text.to_owned() })
         };
-        assert_eq!(document(r#"{"level":"INFO","replica":7}"#), json!({ "level": "INFO", "replica": 2 }));
+        let entry = r#"{"level":"INFO","replica":7}"#;
+        assert_eq!(
+            document(entry),
+            json!({ "level": "INFO", "replica": 2, "timestamp": "now", "line": entry })
+        );
         for text in ["a panic", "7", "{"] {
             assert_eq!(document(text), json!({ "timestamp": "now", "line": text, "replica": 2 }));
         }

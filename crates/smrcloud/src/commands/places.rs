@@ -30,10 +30,6 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         if let Some(place) = self.drain.as_ref().or(self.open.as_ref()) {
             let draining = Draining { drained: self.drain.is_some() };

@@ -1,12 +1,7 @@
-//! The flags and the output of the rehearsal, for `up`, `apply` and `rollback`.
+//! The flags of the rehearsal, for `up`, `apply` and `rollback`.
 
 use clap::Args;
-use smr_cloud::releases::{self, Consent, DryRun};
-use smr_cloud::{DeployError, DeployOptions, Progress, ServiceDir};
-use smr_plan::Blueprint;
-
-use crate::output::{Output, Trouble, fitted};
-use crate::services;
+use smr_cloud::releases::Consent;
 
 #[derive(Args, Clone, Copy)]
 pub(super) struct ConsentFlags {
@@ -26,20 +21,4 @@ impl From<ConsentFlags> for Consent {
             parks_timers: flags.park_timers,
         }
     }
-}
-
-/// Rehearses without a release, and prints the findings. The inner error would refuse the release.
-pub(super) fn dry_run(
-    service: &ServiceDir,
-    asked: &Blueprint,
-    options: &DeployOptions,
-    output: Output,
-) -> Result<Result<DryRun, DeployError>, Trouble> {
-    let on_progress = |progress| match progress {
-        Progress::Warning { text } => output.warning(&text),
-        // The result reports a lost output.
-        progress => drop(output.progress(&fitted(&progress.words()))),
-    };
-    let places = services::places()?;
-    Ok(services::runtime()?.block_on(releases::rehearse(service, asked, options, &places, &on_progress)))
 }

@@ -3,85 +3,51 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use serde::Serialize;
-use smr_cloud::{DeployError, DeployOptions, ServiceDir, releases};
+use smr_admin::operations::rollback;
+use smr_cloud::DeployOptions;
 
-use super::rehearsal::{self, ConsentFlags};
+use super::rehearsal::ConsentFlags;
 use super::up;
-use crate::output::{Output, Trouble, fitted};
+use crate::administration::{Administration, Anywhere, Local, refuse_flags};
+use crate::output::{Output, Trouble};
 use crate::services;
 
 #[derive(Args)]
 pub(crate) struct Rollback {
     /// The service's name.
-    pub(super) service: String,
+    service: String,
     /// The number of the release, as `releases` lists it. The default is the previous one.
     #[arg(long, value_name = "N")]
-    pub(super) to: Option<u32>,
+    to: Option<u32>,
     /// Let that release try a copy of the state, and change nothing.
     #[arg(long)]
-    pub(super) dry_run: bool,
+    dry_run: bool,
     /// Return at once, though the current program cannot finish. The earlier one executes the commands since
     /// the last checkpoint again, and may answer them differently from what clients received. It has no
     /// effect if a migration has to be reversed.
     #[arg(long, conflicts_with = "dry_run")]
-    pub(super) replace_program: bool,
+    replace_program: bool,
     #[command(flatten)]
-    pub(super) consent: ConsentFlags,
+    consent: ConsentFlags,
 }
 
-impl Rollback {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let (service, record) = services::service(&self.service)?;
+impl Anywhere for Rollback {
+    fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+        let Rollback { service, to, dry_run, replace_program, consent } = self;
+        let ConsentFlags { accept_unknown_collections, park_timers } = consent;
+        let request = rollback::Rollback { to, accept_unknown_collections, park_timers, dry_run };
+        if dry_run || administration.offer().is_some() {
+            refuse_flags([("--replace-program", replace_program)])?;
+            return administration.run(&service, &request, output);
+        }
+        // On this machine, a deployment also stores variables and starts a supervisor.
+        let (dir, record) = services::service(&service)?;
         let options = DeployOptions {
             is_supervised: record.is_supervised,
-            replaces_program: self.replace_program,
-            consent: self.consent.into(),
+            replaces_program: replace_program,
             ..services::options(".")?
         };
-        let name = service.name();
-        let rollback = releases::Rollback::to(&service, &record, self.to, options).map_err(|error| match error {
-            DeployError::NoRollback(_) => Trouble::new(error).help(format!(
-                "`smrcloud releases {name}` lists those that it keeps; `smrcloud up` with a description releases \
-                 any version"
-            )),
-            error => Trouble::new(error),
-        })?;
-        let releases::Rollback { from, to, blueprint, options, .. } = &rollback;
-        if self.dry_run {
-            return dry_run(&rollback, &service, output);
-        }
-        output.progress(&match rollback.is_current {
-            true => format!("{name} has the application of release {to} already"),
-            false => format!("{name} returns from release {from} to release {to}"),
-        })?;
-        services::runtime()?.block_on(up::run(blueprint, None, options, false, output))
+        let begun = Local::on(&dir, &options, output, async |service| request.begin(service).await)??;
+        services::runtime()?.block_on(up::run(&begun.blueprint, None, &begun.options, false, output))
     }
-}
-
-#[derive(Serialize)]
-struct DryRun {
-    from: u32,
-    to: u32,
-    #[serde(flatten)]
-    rehearsed: releases::DryRun,
-}
-
-fn dry_run(rollback: &releases::Rollback, service: &ServiceDir, output: Output) -> Result<ExitCode, Trouble> {
-    let (name, from, to, mut rehearsed) =
-        (service.name(), rollback.from, rollback.to, releases::DryRun::default());
-    if !rollback.is_current {
-        rehearsed = rehearsal::dry_run(service, &rollback.blueprint, &rollback.options, output)?
-            .map_err(|error| Trouble::new(format!("{name} cannot return to release {to}: {error}")))?;
-    }
-    output.result(&DryRun { from, to, rehearsed }, |run| {
-        fitted(&match (rollback.is_current, run.rehearsed.tried) {
-            (true, _) => format!("{name} has the application of release {to} already"),
-            (false, true) => format!("{name} can return from release {from} to release {to}"),
-            (false, false) => {
-                format!("release {to} starts, but no replica in reach has a current state for it to try")
-            }
-        })
-    })?;
-    Ok(ExitCode::SUCCESS)
 }

@@ -1,58 +1,47 @@
 //! `smrcloud status`: shows the replicas of a service.
 
+mod offered;
+
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::Args;
-use serde::Serialize;
-use smr_cloud::problem::Watch;
-use smr_cloud::status::{DOWN, ReplicaStatus, ServiceStatus};
-use smr_cloud::words::span;
-use smr_cloud::{Diagnosis, Home, Places, RecordStore, ServiceDir, Verdict, health, scheduler};
-use smr_crypto::Digest;
-use smr_node::clock;
-use smr_node::trusted::CoreStatus;
-use smr_node::tuned::Tuned;
-use smr_node::{Cause, ExitReport};
-use smr_plan::words::WIDTH;
-use smr_plan::{Application, Atomicity, Blueprint};
-use smr_transport::untrusted::one_line;
-use smr_wire::ReplicaId;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use smr_admin::layout::shaped;
+use smr_admin::operations::status;
+use smr_admin::{Answer, Mode};
+use smr_cloud::{Home, Places, RecordStore, ServiceDir, Verdict, health};
 
-use super::{command_times, core_use, promise_words};
-use crate::output::{Code, Output, Trouble, fitted};
+use crate::administration::{Administration, Anywhere, show};
+use crate::output::{Code, Output, Trouble};
 use crate::services;
 
 #[derive(Args)]
 pub(crate) struct Status {
     /// The service's name; without one, all services of this user are listed.
-    pub(super) service: Option<String>,
+    service: Option<String>,
     /// Return the state as an exit code, for scripts: 0 healthy, 10 generating its key, 11 degraded, 12
     /// stalled, 13 stopped, 14 replicas disagree, 15 out of reach, 1 unknown.
     #[arg(long, requires = "service")]
-    pub(super) check: bool,
+    check: bool,
 }
 
-impl Status {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+impl Anywhere for Status {
+    fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
         let Some(service) = self.service else {
-            let services = wait_for(list())??;
-            output.result(&BTreeMap::from([("services", &services)]), |_| shaped(&listed(&services)))?;
-            return Ok(ExitCode::SUCCESS);
+            let answer = administration.offer().map_or_else(|| wait_for(list())?, offered::list)?;
+            return show(&answer, Mode::View, output);
         };
-        let (dir, record) = services::service(&service)?;
-        let provider = services::places()?;
-        let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT);
-        let mut health = wait_for(asked)?.map_err(Trouble::new)?;
-        health.advice.extend(scheduler::advice(&record.blueprint, &health));
-        health.advice.splice(..0, services::unfinished_rescue(&dir));
-        let (code, health_code) = codes(health.verdict);
-        let execution = execution(&record.blueprint, scheduler::running_atomicity(&health));
-        let mut status = ServiceStatus::new(health, &record);
-        status.backups = smr_cloud::BackupStatus::read(&dir, &record);
-        status.read_core_use(&dir, &record);
-        status.promises = smr_cloud::promises::Promise::read(&dir, &record, &status.group);
-        output.result(&status, |status| shaped(&render(status, &execution)))?;
+        let ask = || {
+            let answer = administration.submit(&service, &status::Status {}, output)?;
+            let document: Value = serde_json::from_str(&answer.document).map_err(Trouble::new)?;
+            Ok((answer, Verdict::deserialize(&document["group"]["verdict"]).map_err(Trouble::new)?))
+        };
+        let (answer, verdict) =
+            administration.offer().map_or_else(ask, |offer| offered::status(offer, &service, ask))?;
+        show(&answer, Mode::View, output)?;
+        let (code, health_code) = codes(verdict);
         Ok(ExitCode::from(if self.check { health_code } else { code }))
     }
 }
@@ -65,20 +54,10 @@ fn wait_for<T>(work: impl Future<Output = T>) -> Result<T, Trouble> {
     Ok(done)
 }
 
-/// Wraps long lines, but not within a command in backticks, so that it can be copied and searched for.
-fn shaped(text: &str) -> String {
-    const BOUND: &str = "\0";
-    let bind = |(index, part): (usize, &str)| {
-        if index % 2 == 1 && part.len() < WIDTH / 2 { part.replace(' ', BOUND) } else { part.to_owned() }
-    };
-    let bound: Vec<String> = text.split('`').enumerate().map(bind).collect();
-    fitted(&bound.join("`")).replace(BOUND, " ")
-}
-
 /// The exit codes without and with `--check`. The first has the meanings that all commands share; a stalled
 /// service counts as success there, because commands may wait for a moment in a healthy service. Except for
 /// 0, the second differs from all of [`Code`].
-pub(super) fn codes(verdict: Verdict) -> (u8, u8) {
+fn codes(verdict: Verdict) -> (u8, u8) {
     match verdict {
         Verdict::Healthy => (0, 0),
         Verdict::Forming => (0, 10),
@@ -102,7 +81,7 @@ struct Entry {
 const LOOKS_MAX: usize = 16;
 
 /// All services of this user, by name.
-async fn list() -> Result<Vec<Entry>, Trouble> {
+async fn list() -> Result<Answer, Trouble> {
     let home = services::home()?;
     let names = home.services().map_err(Trouble::new)?;
     let mut services = Vec::new();
@@ -113,7 +92,7 @@ async fn list() -> Result<Vec<Entry>, Trouble> {
             services.push(look.await.map_err(Trouble::new)?);
         }
     }
-    Ok(services)
+    Ok(Answer::new(&BTreeMap::from([("services", &services)]), shaped(&listed(&services))))
 }
 
 /// The state of one service. An error becomes its summary, so that the other services are still shown.
@@ -148,213 +127,6 @@ fn listed(services: &[Entry]) -> String {
     services.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The scheduler, and whether a program of the user is atomic and confined.
-fn execution(blueprint: &Blueprint, atomicity: Option<Atomicity>) -> String {
-    let program = match (&blueprint.application, atomicity) {
-        (Application::Builtin(_), _) | (_, None) => "",
-        (_, Some(Atomicity::Atomic)) => "; the program is atomic",
-        (_, Some(Atomicity::NotAtomic)) => "; the program is not atomic",
-    };
-    let confinement = if blueprint.is_confined { "\nthe application is confined" } else { "" };
-    format!("scheduler {}{program}{confinement}", blueprint.scheduler.preset)
-}
-
-fn render(
-    ServiceStatus {
-        group,
-        replicas,
-        programs,
-        next_program,
-        rights,
-        state: size,
-        backups,
-        cost,
-        promises,
-        consumers,
-        streams,
-        drained,
-        ..
-    }: &ServiceStatus,
-    execution: &str,
-) -> String {
-    let Diagnosis { name, n, f, protocol, summary, .. } = group;
-    let widest = |cells: fn(&ReplicaStatus) -> String, title: &str| {
-        replicas.iter().map(|replica| cells(replica).len()).fold(title.len(), usize::max)
-    };
-    let address = widest(|replica| shown(replica.address.as_ref()), "address");
-    let state = widest(part, "state");
-    let row = |[id, pid, at, part, view, slot, digest]: [&str; 7], address: usize| {
-        format!("{id:<7}{pid:>8}  {at:<address$}{part:<state$}{view:>5} {slot:>8}  {digest:.8}")
-    };
-    // Addresses that are too long for the table get lines of their own.
-    let has_room = row(["", "", "", "", "", "", "12345678"], address + 2).len() <= WIDTH;
-    let line = |mut cells: [&str; 7]| {
-        if !has_room {
-            cells[2] = "";
-        }
-        row(cells, if has_room { address + 2 } else { 0 })
-    };
-    let program = match programs.last() {
-        Some(current) if current.builds.len() == 1 => format!("program {current}\n"),
-        Some(current) => format!("program in {} builds since slot {}\n", current.builds.len(), current.from),
-        None => String::new(),
-    };
-    let program = match next_program.map(|next| next.converted_rows) {
-        Some(0) => format!("{program}a release is under way\n"),
-        Some(rows) => format!("{program}a release is under way; rows converted: {rows}\n"),
-        None => program,
-    };
-    let clients = match rights {
-        Some(rights) if rights.clients.is_some() => format!("clients: {rights} (order {})\n", rights.order),
-        _ => String::new(),
-    };
-    let size = size.filter(|size| size.bytes_max.is_some()).map(|size| format!("; state: {size}"));
-    let size = size.unwrap_or_default();
-    let running = replicas.iter().filter_map(|replica| Some((replica.program?, replica.id)));
-    let mut lines = vec![
-        format!("{name}: {summary}"),
-        format!("{protocol}, n = {n}, f = {f}{size}"),
-        execution.to_owned() + &supervisor(group),
-        program + &builds(running) + &clients,
-    ];
-    let titles = ["replica", "pid", "address", "state", "view", "slot", "digest"];
-    lines.extend((!replicas.is_empty()).then(|| line(titles)));
-    for replica in replicas {
-        let digest = replica.digest.map(|digest| digest.to_string());
-        lines.push(line([
-            &replica.id.to_string(),
-            &replica.pid.to_string(),
-            &shown(replica.address.as_ref()),
-            &part(replica),
-            &shown(replica.view.as_ref()),
-            &shown(replica.slot.as_ref()),
-            &shown(digest.as_ref()),
-        ]));
-        lines.extend(replica.address.as_ref().filter(|_| !has_room).map(|at| format!("        at {at}")));
-        lines.extend(replica.trouble.as_ref().map(|trouble| format!("        {trouble}")));
-        lines.extend(starts(replica).map(|starts| format!("        {starts}")));
-        lines.extend(tuned(&replica.tuned));
-        if replica.heals > 0 {
-            let times = times(replica.heals);
-            lines.push(format!("        its state was wrong {times}, and it fetched the right one"));
-        }
-        lines.extend(replica.disk_damages.as_ref().map(|damages| {
-            let ago = span(clock().since(damages.last));
-            format!(
-                "        found damage on its disk {}, last {ago} ago: {}",
-                times(damages.times),
-                one_line(&damages.what)
-            )
-        }));
-    }
-    lines.extend(places(replicas));
-    lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
-    lines.extend(cores(replicas));
-    lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
-    let deliveries =
-        |name: &str| streams.iter().find(|it| it.stream == name).map_or(&[][..], |it| &it.deliveries);
-    lines.extend(
-        (!consumers.is_empty()).then(|| format!("\n{}", super::consumers::render(consumers, deliveries))),
-    );
-    lines.extend(group.timers.filter(|it| (it.scheduled, it.waiting, it.parked) != (0, 0, 0)).map(|it| {
-        format!("\ntimers: {} scheduled, {} waiting, {} parked", it.scheduled, it.waiting, it.parked)
-    }));
-    lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
-    let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
-    lines.extend(
-        measured
-            .map(|(id, times)| command_times::render(id, times))
-            .find(|lines| !lines.is_empty())
-            .unwrap_or_default(),
-    );
-    lines.extend(cost.map(command_times::cost));
-    lines.extend(promise_words::render(promises));
-    lines.extend(group.advice.iter().map(|advice| format!("\n{advice}")));
-    lines.join("\n")
-}
-
-/// A line if replicas run without a supervisor. Those of zones and of other machines are not known here.
-fn supervisor(group: &Diagnosis) -> String {
-    if group.watch == Watch::Kept || group.replicas.iter().all(|replica| replica.status().is_none()) {
-        return String::new();
-    }
-    format!("\nno supervisor runs here: `smrcloud up {} --detach` starts one", group.name)
-}
-
-/// Two lines for each reason: the reason, and the settings that a replica has tuned because of it.
-fn tuned(settings: &[Tuned]) -> impl Iterator<Item = String> {
-    settings.chunk_by(|one, next| one.reason == next.reason).map(|those| {
-        let values: Vec<String> =
-            those.iter().map(|tuned| format!("{} {}", tuned.setting, tuned.value)).collect();
-        format!("        tuned, because {}:\n        {}", those[0].reason, values.join(", "))
-    })
-}
-
-/// The place of each replica, if the description names places.
-fn places(replicas: &[ReplicaStatus]) -> Option<String> {
-    let place = |replica: &ReplicaStatus| Some(format!("{} in {}", replica.id, replica.place.as_ref()?));
-    let places: Vec<String> = replicas.iter().filter_map(place).collect();
-    (!places.is_empty()).then(|| format!("\nreplica {}", places.join(", ")))
-}
-
-/// If replicas run different builds, a line for each with its replicas.
-fn builds(running: impl Iterator<Item = (Digest, ReplicaId)>) -> String {
-    let mut builds: Vec<(Digest, Vec<String>)> = Vec::new();
-    for (build, replica) in running {
-        match builds.iter_mut().find(|(known, _)| *known == build) {
-            Some((_, replicas)) => replicas.push(replica.to_string()),
-            None => builds.push((build, vec![replica.to_string()])),
-        }
-    }
-    let line = |(build, replicas): (Digest, Vec<String>)| {
-        let noun = if replicas.len() == 1 { "replica" } else { "replicas" };
-        format!("  {}  {noun} {}\n", &build.to_string()[..16], replicas.join(", "))
-    };
-    if builds.len() > 1 { builds.into_iter().map(line).collect() } else { String::new() }
-}
-
-fn part(replica: &ReplicaStatus) -> String {
-    if replica.primary { format!("{}, primary", replica.state) } else { replica.state.clone() }
-}
-
-/// Restarts, the next start, and the last exit report, in words.
-fn starts(replica: &ReplicaStatus) -> Option<String> {
-    let again = (replica.restarts > 0).then(|| format!("started again {}", times(replica.restarts.into())));
-    let next = replica.again_in_ms.map(|ms| format!("next start in {} s", ms.div_ceil(1000)));
-    let orderly = |word: &&ExitReport| matches!(word.cause, Cause::Told | Cause::Orphaned);
-    let before = replica.ended.as_ref().filter(|word| replica.state != DOWN && !orderly(word));
-    let before = before.map(|word| format!("last end: {}", word.reason()));
-    let words: Vec<String> = again.into_iter().chain(next).chain(before).collect();
-    (!words.is_empty()).then(|| words.join("; "))
-}
-
-fn times(count: u64) -> String {
-    if count == 1 { "once".to_owned() } else { format!("{count} times") }
-}
-
-/// The protection of the trusted cores. Replicas with the same protection share a line, so that an exception
-/// is visible.
-fn cores(replicas: &[ReplicaStatus]) -> Vec<String> {
-    let mut alike: Vec<(String, Vec<String>)> = Vec::new();
-    for replica in replicas {
-        let Some(CoreStatus { backing, precautions, boot, .. }) = &replica.core else { continue };
-        let boot =
-            boot.as_ref().map(|boot| format!("; boots certified by TPM {}", &boot.key.to_string()[..16]));
-        let words = one_line(&format!("{backing}; {precautions}{}", boot.unwrap_or_default()));
-        match alike.iter_mut().find(|(known, _)| *known == words) {
-            Some((_, ids)) => ids.push(replica.id.to_string()),
-            None => alike.push((words, vec![replica.id.to_string()])),
-        }
-    }
-    let line = |(words, ids): &(String, Vec<String>)| format!("trusted cores of {}: {words}", ids.join(", "));
-    let blank = (!alike.is_empty()).then(String::new);
-    blank.into_iter().chain(alike.iter().map(line)).collect()
-}
-
-fn shown<T: ToString>(value: Option<&T>) -> String {
-    value.map_or_else(|| "-".to_owned(), ToString::to_string)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -363,34 +135,5 @@ mod tests {
     fn commands_that_wait_fail_a_check_and_not_a_look() {
         assert_eq!(codes(Verdict::Stalled), (0, 12));
         assert_eq!(codes(Verdict::Stopped), (1, 13));
-    }
-
-    #[test]
-    fn long_lines_are_wrapped_between_commands() {
-        let start = "word ".repeat(14);
-        assert_eq!(
-            shaped(&format!("{start}`smrcloud up kv` helps")),
-            format!("{}\n`smrcloud up kv` helps", start.trim())
-        );
-    }
-
-    #[test]
-    fn tuned_settings_share_their_reason() {
-        let all = smr_replica::tuning::tune(4000, &smr_replica::Config::default().consensus, &[].into());
-        let json = |tuned: &smr_replica::tuning::Tuned| serde_json::json!({ "setting": tuned.setting, "value": tuned.value, "reason": tuned.reason() });
-        let all: Vec<Tuned> = serde_json::from_value(all.iter().map(json).collect()).unwrap();
-        let reason = "        tuned, because a round trip to a quorum takes 4000 ms:";
-        let values = "        patience_ms 5000, new_view_ms 10000, slow_turn_ms 5000, pipeline_slots 8";
-        assert_eq!(tuned(&all).collect::<Vec<_>>(), [format!("{reason}\n{values}")]);
-        assert_eq!(tuned(&[]).count(), 0);
-    }
-
-    #[test]
-    fn builds_are_listed_with_their_replicas_if_they_differ() {
-        let listed = |seeds: [u8; 3]| {
-            builds((0..).zip(seeds).map(|(replica, seed)| (Digest([seed; 32]), ReplicaId(replica))))
-        };
-        assert_eq!(listed([1, 1, 1]), "");
-        assert_eq!(listed([2, 1, 2]), "  0202020202020202  replicas 0, 2\n  0101010101010101  replica 1\n");
     }
 }

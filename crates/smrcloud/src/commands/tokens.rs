@@ -51,10 +51,6 @@ enum Verb {
 }
 
 impl Tokens {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         match self.verb {
             Some(Verb::Add { name, role, valid }) => {

@@ -5,15 +5,17 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
+use smr_admin::operations::apply::{self, Apply, Rehearse};
+use smr_admin::operations::down::{Down, unreached};
+use smr_admin::{Answer, Mode, Operation, Service, Unfollowed};
 use smr_app::builtin;
-use smr_cloud::apply::apply;
 use smr_cloud::losses::at_restart;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::releases::DryRun;
 use smr_cloud::{
-    Departure, DeployOptions, Deployed, Lifetime, Losses, Progress, Record, RecordStore, Removed, ServiceDir,
-    Supervision, health, remove,
+    Departure, DeployOptions, Deployed, Lifetime, Losses, Record, RecordStore, Removed, ServiceDir,
+    Supervision, health,
 };
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
@@ -22,15 +24,15 @@ use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 
 use super::cost::CostFlags;
 use super::plan::Planned;
-use super::rehearsal::{self, ConsentFlags};
+use super::rehearsal::ConsentFlags;
 use super::self_test::SelfTest;
 use super::{atomicity, deployment_words, down, older_supervisor, plan, supervise};
+use crate::administration::{Local, Terminal, show};
 use crate::arguments::own_name;
 use crate::environment;
 use crate::input::directory_of;
 use crate::output::{Log, Output, Trouble, Unwritten, fitted};
 use crate::services;
-use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Up {
@@ -120,21 +122,12 @@ impl Up {
 
 fn dry_run(blueprint: &Blueprint, options: &DeployOptions, output: Output) -> Result<ExitCode, Trouble> {
     let (name, service) = (&blueprint.name, services::home()?.service(&blueprint.name));
-    let exists = service.record().map_err(Trouble::new)?.is_some();
-    let rehearsed = match exists {
-        true => rehearsal::dry_run(&service, blueprint, options, output)?
+    let answer = match service.record().map_err(Trouble::new)? {
+        Some(_) => Local::on(&service, options, output, async |it| Rehearse(blueprint).run(it).await)?
             .map_err(|error| Trouble::new(format!("{name} would keep its program: {error}")))?,
-        false => DryRun::default(),
+        None => Answer::new(&DryRun::default(), format!("nothing was tried: {name} does not exist yet")),
     };
-    output.result(&rehearsed, |rehearsed| {
-        fitted(&match rehearsed {
-            DryRun { tried: true, .. } => format!("{name} can change to this program"),
-            DryRun { rehearsal: Some(_), .. } => format!("the program takes the last checkpoint of {name}"),
-            _ if !exists => format!("nothing was tried: {name} does not exist yet"),
-            _ => format!("nothing was tried: {name} has this program already, or no state on disk"),
-        })
-    })?;
-    Ok(ExitCode::SUCCESS)
+    show(&answer, Mode::View, output)
 }
 
 /// The service that an argument asks for: the one in a description, or an existing one as it is. Then the
@@ -226,40 +219,31 @@ pub(super) async fn run(
     let options = &with_variables(options, blueprint, before.as_ref())?;
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
     older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
-    let mut log = Log::new(output);
-    let mut warned = Vec::new();
-    let on_progress = |progress| match progress {
-        Progress::Warning { text } if warned.contains(&text) => {}
-        Progress::Warning { text } => {
-            output.warning(&text);
-            warned.push(text);
-        }
-        progress => log.news(&progress.words()),
+    let (dir, terminal) = (home.service(&blueprint.name), Terminal::new(output));
+    let service = Service {
+        home: &home,
+        dir: &dir,
+        provider: &provider,
+        options,
+        customer: None,
+        follower: &Unfollowed,
     };
-    let stop = Stop::listen();
-    let ends = async {
-        stop.asked().await;
-        // A lost message must not keep the service from ending.
-        let _ = output.progress("\nending; if the program is being changed, that is completed first");
-    };
-    let deployed = apply(&home, blueprint, options, &provider, allows_less, on_progress, ends);
+    let (stop, apply) = (terminal.stop().clone(), Apply { blueprint, allows_less });
     // The result reports a lost output.
-    let deployed = reporting_waits(move |line| drop(output.progress(&fitted(line))), deployed).await;
-    let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
-    deployed
-        .warnings()
-        .iter()
-        .filter(|warning| !warned.contains(warning))
-        .for_each(|warning| output.warning(warning));
+    let on_wait = move |line: &str| drop(output.progress(&fitted(line)));
+    let deployed =
+        reporting_waits(on_wait, apply.perform(&Service { follower: &terminal, ..service })).await?;
+    deployed.warnings().into_iter().for_each(|warning| terminal.warn(warning));
+    let mut log = terminal.log.into_inner();
     if let Some(before) = &before {
-        follow_variables(before, &home.service(&blueprint.name), options, output)?;
+        follow_variables(before, &dir, options, output)?;
     }
-    if options.is_supervised && !supervise::runs(&home.service(&blueprint.name))? {
-        supervise::start(&home.service(&blueprint.name), home.path(), &options.tpm)?;
+    if options.is_supervised && !supervise::runs(&dir)? {
+        supervise::start(&dir, home.path(), &options.tpm)?;
     }
     if blueprint.backup_schedule().is_some()
         && options.lifetime == Lifetime::Detached
-        && !supervise::runs(&home.service(&blueprint.name))?
+        && !supervise::runs(&dir)?
     {
         let name = &blueprint.name;
         output.warning(&format!("backups need a supervisor; `smrcloud up {name} --detach` starts one"));
@@ -270,7 +254,7 @@ pub(super) async fn run(
         planned.filter(|_| deployed.unchanged.is_none()).map(Planned::after_deployment).unwrap_or_default();
     predicted.iter().for_each(|text| log.progress(&fitted(text)));
     overload.iter().for_each(|warning| output.warning(warning));
-    let self_test = SelfTest::run(&home.service(&blueprint.name), &deployed.descriptor, &stop).await;
+    let self_test = SelfTest::run(&dir, &deployed.descriptor, &stop).await;
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
     // A service that ran before, with this program, does not end with this command.
     if options.lifetime == Lifetime::Detached || (deployed.started == 0 && !deployed.is_swapped) {
@@ -301,7 +285,7 @@ pub(super) async fn run(
     deployed.shortfalls().iter().for_each(|shortfall| output.warning(shortfall));
     // The progress messages already contained the loss of a rescue.
     let reported = rescued_without(&deployed.left_out).into_iter().collect();
-    let mut supervision = Supervision::new(home.service(&blueprint.name), options, &provider, reported);
+    let mut supervision = Supervision::new(dir.clone(), options, &provider, reported);
     let mut on_event = |event| log.event(&event, deployment_words::of_event);
     tokio::select! {
         biased;
@@ -314,19 +298,16 @@ pub(super) async fn run(
     if supervision.is_replaced() {
         return finish(log, &deployed);
     }
-    if let Some(departure) = supervise::depart(&home.service(&blueprint.name), &provider, &stop).await? {
+    if let Some(departure) = supervise::depart(&dir, &provider, &stop).await? {
         log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
         log.finish()
             .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
         return outcome(&deployed);
     }
     log.progress(&format!("\nending {}", blueprint.name));
-    let removed = remove(&home, &blueprint.name, &provider, down::STOP_TIMEOUT, false, Losses::Refused)
-        .await
-        .map_err(Trouble::new)?;
+    let removed = Down::STOP.perform(&service).await?;
     log.event(&Change::Ended(&removed), |_| down::words(&removed));
-    down::reached_all(&removed)?;
-    finish(log, &deployed)
+    unreached(&removed).map_or_else(|| finish(log, &deployed), |why| Err(Trouble::new(why)))
 }
 
 fn finish(log: Log, deployed: &Deployed) -> Result<ExitCode, Trouble> {
@@ -364,26 +345,12 @@ enum Change<'a> {
 
 /// The facts and commands that a user needs after a deployment.
 fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, detached: bool) -> String {
-    let name = deployed.name.as_str();
-    let smrcloud = own_name();
-    let key = deployed.descriptor.service_key;
-    let endpoints = fitted(&format!("endpoints    {}", deployed.descriptor.endpoints.join("  ")));
-    let commands = match &blueprint.application {
-        Application::Builtin(builtin) => builtin::find(builtin).map_or(&[][..], |found| found.first_steps),
-        Application::Program(_) | Application::Command(_) | Application::Image(_) => &["COMMAND"],
-    };
-    let mut tries: String =
-        commands.iter().map(|command| format!("  {smrcloud} call {name} {command}\n")).collect();
-    if blueprint.application.is_etcd() {
-        tries += &format!("  {smrcloud} gateway {name} --etcd 127.0.0.1:2379\n");
+    // The error follows at once, and commands to try would hide it.
+    if deployed.unchanged.is_some() && detached {
+        let loss = rescued_without(&deployed.left_out).map(|loss| format!("\n\n{loss}"));
+        return format!("\nThe new program was not released.{}", loss.unwrap_or_default());
     }
-    // Workloads consist of commands of `kv`.
-    if blueprint.application == Application::Builtin("kv".to_owned()) {
-        tries += &format!(
-            "  {smrcloud} call {name} get greeting --json\n  \
-             {smrcloud} bench {name} --workload workload_a --seconds 10\n"
-        );
-    }
+    let (name, smrcloud) = (deployed.name.as_str(), own_name());
     let end = match (detached, blueprint.durability) {
         (true, Durability::Disk) => format!("  {smrcloud} down {name}"),
         (true, Durability::Memory) => {
@@ -394,20 +361,29 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
             "Ctrl-C ends it and deletes the state: durability is \"memory\".\n".to_owned()
         }
     };
-    let loss = rescued_without(&deployed.left_out);
-    let loss = loss.map(|loss| format!("\n\n{loss}")).unwrap_or_default();
-    #[expect(clippy::cast_precision_loss, reason = "seconds for people")]
-    let took = deployed.took_ms as f64 / 1000.0;
-    let headline = match deployed.unchanged {
-        // The error follows at once, and commands to try would hide it.
-        Some(_) if detached => return format!("\nThe new program was not released.{loss}"),
-        Some(_) => format!("{name} runs its old program."),
-        None => format!("{name} is ready after {took:.1} s."),
-    };
     format!(
-        "\n{headline}{loss}\n\nservice key  {key}\n{endpoints}\n\
-         self-test    {self_test}\n\nTry{}:\n{tries}  {smrcloud} status {name}\n  \
-         {smrcloud} descriptor {name}\n{end}",
-        if detached { "" } else { ", in another terminal" }
+        "{}\nself-test    {self_test}\n\nTry{}:\n{}\n{end}",
+        apply::words(deployed),
+        if detached { "" } else { ", in another terminal" },
+        first_commands(name, Some(&blueprint.application)).join("\n")
     )
+}
+
+/// Lines for a user who has just deployed a service.
+pub(super) fn first_commands(name: &str, application: Option<&Application>) -> Vec<String> {
+    let calls = match application {
+        Some(Application::Builtin(builtin)) => builtin::find(builtin).map_or(&[][..], |it| it.first_steps),
+        _ => &["COMMAND"],
+    };
+    let mut lines = Vec::from_iter(calls.iter().map(|command| format!("call {name} {command}")));
+    if application.is_some_and(Application::is_etcd) {
+        lines.push(format!("gateway {name} --etcd 127.0.0.1:2379"));
+    }
+    // Workloads consist of commands of `kv`.
+    if application == Some(&Application::Builtin("kv".to_owned())) {
+        lines.push(format!("call {name} get greeting --json"));
+        lines.push(format!("bench {name} --workload workload_a --seconds 10"));
+    }
+    lines.extend([format!("status {name}"), format!("descriptor {name}")]);
+    lines.iter().map(|line| format!("  {} {line}", own_name())).collect()
 }

@@ -24,10 +24,6 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        self.run_at(&Offer::at(None)?, output)
-    }
-
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         let days = [("from", self.from), ("to", self.to)]
             .into_iter()

@@ -14,7 +14,7 @@ use crate::streams::StreamArgs;
 #[derive(Args)]
 pub(crate) struct Watch {
     #[command(flatten)]
-    of: StreamArgs,
+    pub(super) of: StreamArgs,
     /// Begin with the `oldest` event, after the `newest` one, or after the cursor of an event.
     #[arg(long, value_name = "POSITION", default_value = "newest")]
     from: Start,

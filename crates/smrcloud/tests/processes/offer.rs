@@ -2,6 +2,7 @@
 
 mod customers;
 mod greedy;
+mod requests;
 mod routes;
 mod scale;
 pub(super) mod scene;

@@ -3,6 +3,7 @@
 use std::io::{self, Read, Write};
 use std::process::ExitCode;
 
+use smr_admin::Answer;
 use smr_cloud::backup::check_replaceable;
 use smr_crypto::Digest;
 use smr_ledger::{Backup, Rescue};
@@ -29,7 +30,7 @@ impl At<'_> {
         let quiet =
             At { output: Output { json: self.output.json || target.channel() == Channel::Stderr }, ..*self };
         let id =
-            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?.backup;
+            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?.0.backup;
         let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == id);
         let made = made.ok_or_else(|| Trouble::new("another command has removed the backup"))?;
         let (bar, mut to) = (self.output.bar(Some(made.bytes), "{bar:30} {bytes}/{total_bytes}"), to()?);
@@ -84,23 +85,22 @@ impl At<'_> {
         self.ready(self.operate(&Method::POST, &route, &Payload::of(&Restore { backup: found.id }))?)
     }
 
-    pub(super) fn rescue(&self, arguments: rescue::Rescue) -> Result<ExitCode, Trouble> {
+    pub(super) fn rescue(&self, arguments: &rescue::Rescue) -> Result<ExitCode, Trouble> {
         refuse_flags([
             ("--to", arguments.to.is_some()),
             ("--check", arguments.check.is_some()),
             ("--adopt", arguments.adopt.is_some()),
             ("--stalled", arguments.stalled),
         ])?;
-        let rescue::Rescue {
-            service, yes: confirm, without, from_checkpoint, accept_replay, new_key, ..
-        } = arguments;
+        let &rescue::Rescue { yes: confirm, from_checkpoint, accept_replay, new_key, .. } = arguments;
+        let (service, without) = (&arguments.service, arguments.without.clone());
         let payload = Payload::of(&Rescue { confirm, without, from_checkpoint, accept_replay, new_key });
-        let operation = self.operate(&Method::POST, &path(&service, "/rescue")?, &payload)?;
+        let (operation, answer) = self.operate(&Method::POST, &path(service, "/rescue")?, &payload)?;
         if confirm {
-            self.ready(operation)
-        } else {
-            self.done(&operation, "is as it was; with --yes, a rescue continues it")
+            return self.ready((operation, answer));
         }
+        let text = fitted(&format!("{service} is as it was; with --yes, a rescue continues it"));
+        self.done((operation, Answer { text, ..answer }))
     }
 
     fn backups(&self) -> Result<Vec<Backup>, Trouble> {

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use serde::Serialize;
-use serde_json::Value;
+use serde_json::json;
+use smr_admin::operations::withdraw::Withdraw;
+use smr_admin::{Answer, Mode};
 use smr_cloud::pack::upload::export;
 use smr_ledger::{Operation, Sha256};
 use smr_offer::documents::{Plan, Submission, Uploaded};
@@ -16,10 +17,12 @@ use ureq::http::Method;
 use super::super::cost::{self, CostFlags};
 use super::super::rehearsal::ConsentFlags;
 use super::super::scratch_service::{alone, kv_blueprint};
+use super::super::self_test::SelfTest;
 use super::super::size::{Size, bytes_in_words, cores_in_words};
 use super::super::{apply, plan, up};
 use super::{At, path, refuse_flags};
-use crate::arguments::own_name;
+use crate::administration::{Administration, show, with_fields};
+use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::offer::{Payload, client_key_file};
 use crate::output::{Trouble, fitted};
@@ -27,12 +30,6 @@ use crate::{calibration_file, input, services};
 
 /// Cores come in powers of two, so a short measurement suffices.
 const COST_TIME: Duration = Duration::from_millis(500);
-
-#[derive(Serialize)]
-struct Ready {
-    operation: Operation,
-    descriptor: Value,
-}
 
 impl At<'_> {
     pub(super) fn plan(&self, arguments: &plan::Plan) -> Result<ExitCode, Trouble> {
@@ -68,7 +65,10 @@ impl At<'_> {
     }
 
     pub(super) fn apply(&self, apply: &apply::Apply) -> Result<ExitCode, Trouble> {
-        refuse_flags([("--withdraw", apply.withdraw)])?;
+        if apply.withdraw {
+            let answer = self.offer.submit(&named_by(&apply.description)?, &Withdraw {}, self.output)?;
+            return show(&answer, Mode::Change, self.output);
+        }
         let submission = self.submission(&apply.description, &apply.size, &apply.cost)?;
         if apply.dry_run {
             return self.show_plan(&submission, false);
@@ -129,7 +129,7 @@ impl At<'_> {
 
     /// A server of release 0.3.0 knows no `cost`, so the submission loses it there.
     fn planned(&self, submission: &mut Submission) -> Result<Plan, Trouble> {
-        let ask = |submission: &Submission| self.offer.ask(&Method::POST, "plans", &Payload::of(submission));
+        let ask = |submission: &Submission| self.offer.post_harmless("plans", &Payload::of(submission));
         match ask(submission) {
             Err(why) if why.what().contains("unknown field `cost`") => {
                 self.output.warning("the server is too old to plan with the cost of the program");
@@ -156,35 +156,31 @@ impl At<'_> {
             submission.upload = self.upload(&application, input::directory_of(argument))?;
         }
         let operation = self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?;
-        if submission.dry_run {
-            self.done(&operation, "can change to this program")
-        } else {
-            self.ready(operation)
-        }
+        if submission.dry_run { self.done(operation) } else { self.ready(operation) }
     }
 
     fn upload(&self, application: &Application, base: &Path) -> Result<Option<Sha256>, Trouble> {
         let exported = services::runtime()?.block_on(export(application, base, services::home()?.path()));
         let Some((file, warnings)) = exported.map_err(Trouble::new)? else { return Ok(None) };
         warnings.iter().for_each(|warning| self.output.warning(warning));
-        let uploaded: Uploaded =
-            self.offer.ask(&Method::POST, "uploads", &Payload::File(&file, self.output))?;
+        let uploaded: Uploaded = self.offer.post_harmless("uploads", &Payload::File(&file, self.output))?;
         self.output.progress(&format!("uploaded {}", bytes_in_words(uploaded.bytes)))?;
         Ok(Some(uploaded.sha256))
     }
 
-    pub(super) fn ready(&self, operation: Operation) -> Result<ExitCode, Trouble> {
-        let (name, smrcloud, url) = (operation.service.to_string(), own_name(), self.offer.url());
-        let ready = Ready { descriptor: self.offer.get(&path(&name, "/descriptor")?)?, operation };
-        let written = self.output.result(&ready, |ready| {
-            let key = ready.descriptor["service_key"].as_str().unwrap_or_default();
-            format!(
-                "\n{name} is ready.\n\nservice key  {key}\n\nTry:\n  {smrcloud} call {name} help --at {url}\n  \
-                 {smrcloud} status {name} --at {url}\n  {smrcloud} descriptor {name} --at {url}"
-            )
-        });
-        written.map_err(|lost| lost.but(format!("{name} is ready")))?;
-        Ok(ExitCode::SUCCESS)
+    pub(super) fn ready(&self, (operation, answer): (Operation, Answer)) -> Result<ExitCode, Trouble> {
+        let name = operation.service.to_string();
+        let Callee { descriptor, application, .. } =
+            self.offer.get(&path(&name, "/descriptor?full=true")?)?;
+        let text = format!(
+            "{}\nself-test    {}\n\nTry, each with --at {}:\n{}",
+            answer.text,
+            SelfTest::Unlisted,
+            self.offer.url(),
+            up::first_commands(&name, application.as_ref()).join("\n")
+        );
+        let further = json!({ "operation": operation, "descriptor": descriptor, "verified": false });
+        show(&with_fields(Answer { text, ..answer }, &further), Mode::Change, self.output)
     }
 }
 
@@ -210,6 +206,15 @@ fn with_consent(submission: Submission, flags: ConsentFlags) -> Submission {
 
 fn name_of_service(argument: &Path) -> Option<&str> {
     argument.to_str().filter(|text| !services::is_file(text) && !argument.is_file())
+}
+
+/// The name of a service, or that in a description.
+fn named_by(argument: &Path) -> Result<String, Trouble> {
+    if let Some(name) = name_of_service(argument) {
+        return Ok(name.to_owned());
+    }
+    let description = input::text(argument, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?;
+    name_in(&description).ok_or_else(|| Trouble::new(format!("{} has no `name`", argument.display())))
 }
 
 fn words(text: &str, plan: &Plan) -> String {

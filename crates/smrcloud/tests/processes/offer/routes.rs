@@ -16,7 +16,7 @@ fn least_role(line: &str) -> &'static str {
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
-        _ if has(&["/timers"]) => "own",
+        _ if has(&["/timers", "/inspect", "/pause", "/resume", "/set-time", "/cancel"]) => "own",
         _ if has(&["/logs", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
@@ -69,7 +69,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 37);
+    assert_eq!(lines.len(), 46);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -80,6 +80,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     let body = |line: &str| match line.rsplit('/').next() {
         Some("restore") => format!("-d '{}'", json!({ "backup": backup })),
         Some("replace") => r#"-d '{"replicas":[0]}'"#.to_owned(),
+        Some("pause" | "resume") => r#"-d '{"verb":"put"}'"#.to_owned(),
         Some("call") => r#"-d '{"command":"size"}'"#.to_owned(),
         _ => String::new(),
     };

@@ -1,18 +1,17 @@
 //! An inspection as text. Each item takes one line, whatever its bytes are.
 
-use smr_cloud::inspect::{Inspection, Listing, Query, Selection, Shown};
+use smr_cloud::inspect::{Inspection, Listing, Shown};
 use smr_cloud::words::span;
 use smr_transport::untrusted::for_terminal;
 
 /// Most characters of a value or command in a list.
-const CHARS_MAX: usize = 200;
+pub(super) const CHARS_MAX: usize = 200;
 
 /// A longer cell does not widen its column.
 const COLUMN_CHARS_MAX: usize = 40;
 
-pub(super) fn render(inspection: &Inspection, query: &Query) -> String {
+pub(super) fn render(inspection: &Inspection, chars_max: usize) -> String {
     let Inspection { name, slot, time_ms, containers, snapshot_bytes, entries, timers, waiting } = inspection;
-    let chars_max = if matches!(query.selection, Selection::Key(_)) { usize::MAX } else { CHARS_MAX };
     let from_now = |ms: u64| match ms.saturating_sub(*time_ms) {
         0 => "now".to_owned(),
         ms => format!("in {}", span(ms.saturating_add(999))),

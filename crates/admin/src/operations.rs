@@ -1,0 +1,35 @@
+//! All operations, and the list of those that are requests.
+
+pub mod apply;
+mod brake;
+pub mod down;
+pub mod inspect;
+mod refresh;
+pub mod rejuvenation;
+pub mod replace;
+pub mod rollback;
+pub mod status;
+mod timers;
+mod wish;
+pub mod withdraw;
+
+use crate::operation::List;
+
+const CHANGE: &str = "Change a running service";
+const RECOVER: &str = "Back up and recover";
+
+/// The routes of offer and console, the commands, and the reader of stored requests follow from this list.
+pub fn list(all: &mut impl List) {
+    all.request::<status::Status>();
+    all.request::<inspect::Inspect>();
+    all.request::<smr_cloud::timers::TimerRequest>();
+    all.request::<rollback::Rollback>();
+    all.request::<replace::Rejuvenate>();
+    all.request::<rejuvenation::Rejuvenation>();
+    all.request::<withdraw::Withdraw>();
+    all.command::<replace::Replace>(CHANGE);
+    all.command::<refresh::Refresh>(CHANGE);
+    all.command::<brake::Pause>(RECOVER);
+    all.command::<brake::Resume>(RECOVER);
+    all.command::<brake::SetTime>(RECOVER);
+}

@@ -1,0 +1,122 @@
+//! `pause`, `resume` and `set-time`: orders that also reach a stalled service.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use smr_cloud::brake::{BrakeError, PauseAction, PauseReport, TimeReport, pause, set_time};
+use smr_cloud::words::{quoted, span};
+use smr_ledger::{Answer, Role};
+use smr_replica::orders::pause::is_verb;
+
+use crate::error::Error;
+use crate::layout::fitted;
+use crate::operation::{Mode, Operation, Request};
+use crate::service::Service;
+
+/// Refuse the calls of a verb, and let its timers wait.
+///
+/// The pause lasts until `resume`, also across restarts and releases. It works while commands hang, and needs
+/// the administrator's key.
+#[derive(Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Pause {
+    /// The first word of the commands; '' stands for all that are no text.
+    verb: String,
+}
+
+/// End the pause or the quarantine of a verb.
+#[derive(Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Resume {
+    /// The first word of the commands; '' stands for all that are no text.
+    verb: String,
+}
+
+/// Set an agreed time that is ahead back to the clocks.
+///
+/// Correct the clocks first. Timers that were set since the jump keep their remaining delays, and the others
+/// their times. Waiting commands expire, and clients open new sessions.
+#[derive(Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SetTime {}
+
+impl Request for Pause {
+    const NAME: &'static str = "pause";
+    const ROLE: Role = Role::Own;
+    const MODE: Mode = Mode::Order;
+
+    fn check(&self) -> Result<(), Error> {
+        check(&self.verb)
+    }
+
+    fn purpose(&self) -> String {
+        format!("pause {:?} of", self.verb)
+    }
+}
+
+impl Operation for Pause {
+    type Report = PauseReport;
+
+    async fn perform(&self, service: &Service<'_>) -> Result<PauseReport, Error> {
+        pause(service.dir, &service.record()?, PauseAction::Pause, &self.verb).await.map_err(Error::failed)
+    }
+
+    fn answer(&self, service: &Service<'_>, report: &PauseReport) -> Answer {
+        let (verb, name) = (quoted(&self.verb), service.name());
+        Answer::new(report, fitted(&format!("`{verb}` is paused until `smrcloud resume {name} {verb}`")))
+    }
+}
+
+impl Request for Resume {
+    const NAME: &'static str = "resume";
+    const ROLE: Role = Role::Own;
+    const MODE: Mode = Mode::Order;
+
+    fn check(&self) -> Result<(), Error> {
+        check(&self.verb)
+    }
+
+    fn purpose(&self) -> String {
+        format!("resume {:?} of", self.verb)
+    }
+}
+
+impl Operation for Resume {
+    type Report = PauseReport;
+
+    async fn perform(&self, service: &Service<'_>) -> Result<PauseReport, Error> {
+        pause(service.dir, &service.record()?, PauseAction::Resume, &self.verb).await.map_err(Error::failed)
+    }
+
+    fn answer(&self, _: &Service<'_>, report: &PauseReport) -> Answer {
+        let state = if report.was_paused { "runs again" } else { "was neither paused nor in quarantine" };
+        Answer::new(report, fitted(&format!("`{}` {state}", quoted(&self.verb))))
+    }
+}
+
+impl Request for SetTime {
+    const NAME: &'static str = "set-time";
+    const ID: &'static str = "set_time";
+    const ROLE: Role = Role::Own;
+    const MODE: Mode = Mode::Order;
+}
+
+impl Operation for SetTime {
+    type Report = TimeReport;
+
+    async fn perform(&self, service: &Service<'_>) -> Result<TimeReport, Error> {
+        set_time(service.dir, &service.record()?).await.map_err(Error::failed)
+    }
+
+    fn answer(&self, _: &Service<'_>, report: &TimeReport) -> Answer {
+        let text = match report.set_back_ms {
+            0 => "the agreed time is not ahead of the clocks, and stays".to_owned(),
+            ms => format!("the agreed time is set back by {}", span(ms)),
+        };
+        Answer::new(report, text)
+    }
+}
+
+fn check(verb: &str) -> Result<(), Error> {
+    is_verb(verb).then_some(()).ok_or_else(|| Error::arguments(BrakeError::NoVerb(verb.to_owned())))
+}

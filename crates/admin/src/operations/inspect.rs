@@ -1,0 +1,131 @@
+//! Shows the containers, entries, timers and waiting commands of a certified state.
+
+mod words;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Subject, inspect, inspect_backup};
+use smr_cloud::restore::Backup;
+use smr_ledger::{Answer, Role};
+use smr_plan::ServiceName;
+
+use crate::error::Error;
+use crate::operation::{Mode, Operation, Request};
+use crate::service::Service;
+
+const ITEMS: usize = 20;
+
+/// Of each list at an offer, whose server has the whole answer in memory.
+pub(super) const OFFERED_ITEMS_MAX: usize = 1000;
+
+/// Show the containers, entries, timers and waiting commands.
+#[derive(Args, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[group(skip)]
+pub struct Inspect {
+    /// List the entries of this container, sorted by the bytes of their keys.
+    pub container: Option<String>,
+    /// List only the timers, sorted by time. --key and --prefix select their names.
+    #[arg(long, conflicts_with = "container")]
+    pub timers: bool,
+    /// Show only the entry with this key, and all of its value.
+    #[arg(long, group = "selection", allow_hyphen_values = true)]
+    pub key: Option<String>,
+    /// List only the entries whose keys begin with this.
+    #[arg(long, group = "selection", allow_hyphen_values = true)]
+    pub prefix: Option<String>,
+    /// The key or prefix is given in hex digits.
+    #[arg(long, requires = "selection")]
+    pub hex: bool,
+    /// Begin each list at its end.
+    #[arg(long)]
+    pub backwards: bool,
+    /// Most lines of each list: 20 by default, and at most 1,000 at an offer.
+    #[arg(long, value_name = "N")]
+    pub limit: Option<usize>,
+}
+
+impl Inspect {
+    /// # Errors
+    /// The arguments contradict each other, or the state is unreadable.
+    pub fn of_backup(&self, backup: &Backup) -> Result<Answer, Error> {
+        Ok(self.shown(&inspect_backup(backup, &self.query()?).map_err(Error::failed)?))
+    }
+
+    fn shown(&self, inspection: &Inspection) -> Answer {
+        let chars_max = if self.key.is_some() { usize::MAX } else { words::CHARS_MAX };
+        Answer {
+            document: inspection.to_json(),
+            text: words::render(inspection, chars_max),
+            ..Answer::default()
+        }
+    }
+
+    fn query(&self) -> Result<Query, Error> {
+        let subject = match &self.container {
+            Some(name) => Subject::Container(name.clone()),
+            None if self.timers => Subject::Timers,
+            None if self.key.is_some() || self.prefix.is_some() => {
+                return Err(Error::arguments("--key and --prefix select entries or timers")
+                    .with_help("name a container after the service, or add --timers"));
+            }
+            None => Subject::Overview,
+        };
+        let selection = match &self.key {
+            Some(key) => Selection::Key(self.bytes(key)?),
+            None => Selection::Prefix(self.bytes(self.prefix.as_deref().unwrap_or_default())?),
+        };
+        let direction = if self.backwards { Direction::Backward } else { Direction::Forward };
+        Ok(Query { subject, selection, direction, limit: self.limit.unwrap_or(ITEMS) })
+    }
+
+    fn bytes(&self, text: &str) -> Result<Vec<u8>, Error> {
+        if !self.hex {
+            return Ok(text.into());
+        }
+        hex::decode(text.strip_prefix("0x").unwrap_or(text)).map_err(|error| {
+            Error::arguments(format!("{text} is not hex: {error}"))
+                .with_help("give two digits for each byte, or leave out --hex")
+        })
+    }
+}
+
+impl Request for Inspect {
+    const NAME: &'static str = "inspect";
+    const ROLE: Role = Role::Own;
+    const MODE: Mode = Mode::View;
+    const IS_HEAVY: bool = true;
+
+    fn check(&self) -> Result<(), Error> {
+        self.query().map(drop)
+    }
+
+    fn purpose(&self) -> String {
+        "read the data of".to_owned()
+    }
+}
+
+impl Operation for Inspect {
+    type Report = Inspection;
+
+    async fn perform(&self, service: &Service<'_>) -> Result<Inspection, Error> {
+        let (query, record) = (self.query()?, service.record()?);
+        if service.customer.is_some() && query.limit > OFFERED_ITEMS_MAX {
+            return Err(Error::failed(format!(
+                "an offer lists at most {OFFERED_ITEMS_MAX} items; for more, take a backup and inspect its file"
+            )));
+        }
+        service.follower.count(0, None, "the service takes a checkpoint");
+        let on_section =
+            |done: u32, of: u32| service.follower.count(done.into(), Some(of.into()), "parts of the state");
+        let found = inspect(service.dir, &record, service.provider, &query, on_section)
+            .await
+            .map_err(Error::failed)?;
+        Ok(Inspection { name: ServiceName::new(&service.name()).unwrap_or(found.name), ..found })
+    }
+
+    fn answer(&self, _: &Service<'_>, inspection: &Inspection) -> Answer {
+        self.shown(inspection)
+    }
+}

@@ -1,0 +1,74 @@
+//! Keeps the progress of an open operation in the ledger, and finds its cancellation there.
+
+use std::cell::RefCell;
+use std::future::pending;
+
+use futures_util::future::LocalBoxFuture;
+use smr_admin::Follower;
+use smr_cloud::Progress;
+use smr_ledger::Open;
+use smr_ledger::commands::{Advance, Duty};
+use tracing::warn;
+
+use super::Controller;
+
+pub(super) struct InLedger<'a> {
+    controller: &'a Controller,
+    open: &'a Open,
+    /// The last line.
+    said: RefCell<String>,
+    pub(super) warnings: RefCell<Vec<String>>,
+}
+
+impl<'a> InLedger<'a> {
+    pub(super) fn new(controller: &'a Controller, open: &'a Open) -> InLedger<'a> {
+        InLedger { controller, open, said: RefCell::default(), warnings: RefCell::default() }
+    }
+}
+
+impl Follower for InLedger<'_> {
+    fn say(&self, line: &str) {
+        let Controller { server, service, writer, .. } = self.controller;
+        if self.said.replace(line.to_owned()) != line {
+            writer.send(Advance {
+                service: service.id,
+                lines: vec![server.for_customer(service, line)],
+                memo: None,
+            });
+        }
+    }
+
+    fn progress(&self, progress: Progress) {
+        if let Err(error) = self.controller.store() {
+            warn!(%error, service = self.controller.service.id, "cannot store the files");
+        }
+        match progress {
+            // No replica has started yet. The next leader needs the key in order to erase those that do.
+            Progress::Prepared { .. } => self.controller.writer.flush(),
+            Progress::Found { .. } => {}
+            Progress::NoStartAtBoot { .. } => warn!("{}", progress.words()),
+            Progress::Warning { text } => self.warnings.borrow_mut().push(text),
+            _ => self.say(&progress.words()),
+        }
+    }
+
+    fn cancelled(&self) -> LocalBoxFuture<'_, ()> {
+        let is_cancelled = |duty: &Duty| duty.operation == Some(self.open.operation) && duty.is_cancelled;
+        Box::pin(async move {
+            // At the end of a term, the operation stays as it is for the next leader.
+            if self.controller.duties.clone().wait_for(is_cancelled).await.is_err() {
+                pending::<()>().await;
+            }
+            self.say("cancelling; if the program is being changed, that is completed first");
+        })
+    }
+
+    fn note(&self, memo: String) -> LocalBoxFuture<'_, ()> {
+        let Controller { service, writer, .. } = self.controller;
+        Box::pin(writer.write(Advance { service: service.id, lines: Vec::new(), memo: Some(memo) }))
+    }
+
+    fn memo(&self) -> Option<&str> {
+        self.open.memo.as_deref()
+    }
+}
