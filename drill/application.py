@@ -2,11 +2,12 @@
 
 It hides no fault of the service: a command that runs twice leaves two entries, and a migration that runs
 twice doubles the balances twice. Arguments are text, so its many processes load pydantic only with FIELDS.
-It takes times and ids from the standard library, as ordinary programs do.
+It takes times and ids from the standard library, as ordinary programs do. An offer fuzzes it, so its
+deliberate mistakes need a word that the fuzzer does not guess.
 """
 
 import json
-import os
+import secrets
 import sys
 from dataclasses import dataclass
 from datetime import timedelta
@@ -14,11 +15,13 @@ from time import sleep, time_ns
 from typing import Any
 from uuid import uuid4
 
-from smrcloud import Application, Context
+from smrcloud import Application, Context, Refusal
 
 BUILD, MIGRATIONS, FIELDS = map(int, sys.argv[1:])
 UNIT = 2**MIGRATIONS
 PAGE_ENTRIES = 1000
+# Confined processes have equal ids.
+OF_THIS_PROCESS = secrets.randbelow(1_000_000)
 
 
 @dataclass
@@ -56,6 +59,20 @@ for number in range(MIGRATIONS):
     app.convert(f"double-{number}", "balances", double, reverse=halve)
 
 
+def whole(text: str) -> int:
+    if not (text.isdecimal() and len(text) < 10):
+        raise Refusal("no whole number")
+    return int(text)
+
+
+def meant(word: str) -> str:
+    """The drill writes it twice, with a slash between."""
+    first, _, second = word.partition("/")
+    if not first.isidentifier() or first != second:
+        raise Refusal("only the drill asks for this")
+    return first
+
+
 def record(ctx: Context, verb: str, name: str) -> int:
     ticket = str(tickets.next(ctx))
     if drawn.get(ctx, ticket):
@@ -72,10 +89,10 @@ def record(ctx: Context, verb: str, name: str) -> int:
 def deposit(ctx: Context, name: str, account: str, amount: str, delay_ms: str) -> str:
     """Adds to a balance, and sets a timer unless the delay is 0."""
     position = record(ctx, "deposit", name)
-    balance = (balances.get(ctx, account) or 0) + int(amount) * UNIT
+    balance = (balances.get(ctx, account) or 0) + whole(amount) * UNIT
     balances.put(ctx, account, balance)
-    if int(delay_ms):
-        ctx.set_timer(name, timedelta(milliseconds=int(delay_ms)), "remind", name)
+    if whole(delay_ms):
+        ctx.set_timer(name, timedelta(milliseconds=whole(delay_ms)), "remind", name)
     return json.dumps({"position": position, "balance": balance // UNIT})
 
 
@@ -100,7 +117,7 @@ def audit(ctx: Context) -> str:
 @app.command(reads_only=True)
 def page(ctx: Context, first: str, last: str) -> str:
     """The first entries of the journal between two positions."""
-    found = journal.scan(ctx, f"{int(first):09}", f"{int(last) + 1:09}", PAGE_ENTRIES)
+    found = journal.scan(ctx, f"{whole(first):09}", f"{whole(last) + 1:09}", PAGE_ENTRIES)
     return json.dumps([entry for _, entry in found])
 
 
@@ -114,20 +131,24 @@ def tail(ctx: Context) -> str:
 
 @app.command
 def admit(ctx: Context, name: str, bed: str, allergy: str) -> None:
+    if FIELDS < 2:
+        raise Refusal("this version has no allergies")
     patients.put(ctx, name, AllergicPatient(bed, allergy))
 
 
 @app.command
 def move(ctx: Context, name: str, bed: str) -> None:
     patient: Any = patients.get(ctx, name)
+    if patient is None:
+        raise Refusal("no such patient")
     patient.bed = bed
     patients.put(ctx, name, patient)
 
 
 @app.command
 def plan_jobs(ctx: Context, verb: str, prefix: str, count: str) -> str:
-    for number in range(int(count)):
-        ctx.set_timer(f"{prefix}{number}", timedelta(), verb, prefix, str(number))
+    for number in range(whole(count)):
+        ctx.set_timer(f"{prefix}{number}", timedelta(), meant(verb), prefix, str(number))
     return count
 
 
@@ -159,9 +180,10 @@ def job_runs(ctx: Context, prefix: str) -> str:
     return json.dumps(dict(runs.scan(ctx, prefix, prefix + "~")))
 
 
-def err(ctx: Context, mistake: str) -> str:
+def err(ctx: Context, word: str) -> str:
     """Changes the journal, the stream, a balance and the timers, with one mistake."""
-    own = {mistake: os.getpid()}
+    mistake = meant(word)
+    own = {mistake: OF_THIS_PROCESS}
     record(ctx, "err", mistake)
     balances.put(ctx, f"err{own.get('key', 0)}", own.get("value", 0))
     ctx.set_timer("err", timedelta(seconds=own.get("delay", 0)), "remind", "err")

@@ -58,6 +58,9 @@ def _checkpoint_forms(service: Service, replicas: list[Any]) -> None:
     slot = max(replica["slot"] for replica in replicas)
 
     def problem() -> str | None:
+        if service.command.is_offered:
+            # There the next regular checkpoint is minutes away, and a listing asks for one.
+            service.command.run("timers", NAME, "--limit", "0")
         late = next((replica for replica in replicas if stable_slot(replica["metrics"]) <= slot), None)
         return None if late is None else f"replica {late['id']} shows no stable checkpoint after slot {slot}"
 

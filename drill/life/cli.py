@@ -29,7 +29,7 @@ def main() -> int:
     count = options.steps or len(options.only or steps.kinds())
     seeds = range(options.seed, options.seed + options.seeds)
     show(report.HEADER)
-    plans = (Plan(Path(program).resolve(), seed, count, options.only) for seed in seeds)
+    plans = (Plan(Path(program).resolve(), seed, count, options.only, options.at) for seed in seeds)
     results = campaign.run(plans, options.jobs, show)
     print(json.dumps(report.document(results)) if options.json else report.summary(results))
     return report.exit_code(results)
@@ -47,6 +47,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--steps", type=_count, metavar="N", help="steps of each seed (default: one of each kind)")
     add("--jobs", type=_count, default=1, metavar="N", help="seeds that run at once (default: 1)")
     add("--only", type=_kinds, default=[], metavar="STEP,...", help="only these steps, in this order")
+    add("--at", action="store_true", help="start an offer for each seed, and give each command --at")
     add("--json", action="store_true", help="print one JSON document, and progress to standard error")
     return parser
 

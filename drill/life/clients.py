@@ -6,7 +6,8 @@ import logging
 import threading
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from functools import partial
 from random import Random
@@ -48,6 +49,8 @@ class Clients:
         # For each writer, the time at which its last acknowledged write began.
         self._served_s = [0.0] * len(urls)
         self._repeated: set[str] = set()
+        # Each writer holds its own while it has an open write.
+        self._writing = [threading.Lock() for _ in urls]
         for writer in range(len(urls)):
             self.start(partial(self._write, writer, Random(f"{seed}/writer {writer}")))
         self.start(self._read_tails)
@@ -98,6 +101,17 @@ class Clients:
         for name in lost[-len(self._gateways) :]:
             self._repeat(before.writes[name])
 
+    @contextmanager
+    def losing_idempotency_keys(self) -> Iterator[None]:
+        """No write is open meanwhile, and none that the service keeps is repeated afterwards."""
+        with ExitStack() as held:
+            for writing in self._writing:
+                require(writing.acquire(timeout=_DEADLINE_S), "a writer has no reply")
+                held.callback(writing.release)
+            yield
+            with self.lock:
+                self._repeated.update(self._model.history.writes)
+
     def call_once(self, *words: str) -> Any:
         """Repeats a call under one idempotency key until it has a reply."""
         return self._insist(f"`{words[0]}`", partial(self._call, self._gateways[0], words, str(uuid.uuid4())))
@@ -132,8 +146,9 @@ class Clients:
             write = Write(f"w{writer}-{number}", random.choice(_ACCOUNTS), random.randint(1, 999), delay_ms)
             began_s = time.monotonic()
             gateways = itertools.islice(itertools.cycle(self._gateways), writer, None)
-            while not self._deposit(next(gateways), write):
-                time.sleep(_POLL_S)
+            with self._writing[writer]:
+                while not self._deposit(next(gateways), write):
+                    time.sleep(_POLL_S)
             took_s = time.monotonic() - began_s
             with self.lock:
                 self._pause_s, self._served_s[writer] = max(self._pause_s, took_s), began_s

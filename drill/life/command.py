@@ -31,6 +31,25 @@ class Command:
         self._environment = {
             name: value for name, value in os.environ.items() if not name.startswith(("SMRCLOUD_", "PYTHON"))
         } | {"SMRCLOUD_HOME": str(folder / "home"), "TMPDIR": str(folder / "tmp")}
+        self._at: tuple[str, ...] = ()
+        self._started: list[subprocess.Popen[str]] = []
+
+    @property
+    def is_offered(self) -> bool:
+        return bool(self._at)
+
+    def use_own_offer(self) -> None:
+        """Starts an offer on loopback. All later commands act there."""
+        server = self.start("serve", "--listen", "127.0.0.1:0", "--dir", "offer")
+        login = [str(self._program), "login", server["url"]]
+        subprocess.run(login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True)
+        self._at, self._started = ("--at", server["url"]), []
+
+    def stop_started(self) -> None:
+        """Ends the commands of `start`. An offer continues."""
+        while self._started:
+            with self._started.pop() as process:
+                process.kill()
 
     def run(self, *words: str) -> Any:
         """Returns the JSON of a command that must succeed."""
@@ -51,7 +70,8 @@ class Command:
 
     def start(self, *words: str) -> Any:
         """Returns the first line of a command that continues until the drill ends."""
-        output = self._spawn(words, self._log.fileno()).stdout
+        self._started.append(self._spawn(words, self._log.fileno()))
+        output = self._started[-1].stdout
         assert output, "it is a pipe"
         if select.select([output], [], [], _TIMEOUT_S)[0] and (line := output.readline()):
             return json.loads(line)
@@ -80,7 +100,7 @@ class Command:
     def _spawn(self, words: tuple[str, ...], errors: int) -> "subprocess.Popen[str]":
         self.log(f"$ smrcloud {' '.join(words)}")
         return subprocess.Popen(
-            [self._program, *words, "--json"],
+            [self._program, *words, *self._at, "--json"],
             cwd=self._folder,
             env=self._environment,
             stdin=subprocess.DEVNULL,

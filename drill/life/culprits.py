@@ -24,7 +24,7 @@ def give(service: Service, mistakes: list[str], fault: str) -> None:
 
     def call(verb: str, mistake: str) -> None:
         try:
-            reply = client.call(verb, mistake)
+            reply = client.call(verb, f"{mistake}/{mistake}")
         except CallError as error:
             require(isinstance(error, Fault) and fault in str(error), f"`{verb} {mistake}` got {error!r}")
         else:

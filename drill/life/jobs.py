@@ -10,7 +10,7 @@ from .service import Service
 def plan(service: Service, random: Random, verb: str) -> Jobs:
     jobs = Jobs(f"job-{random.getrandbits(32):08x}/", random.randint(12, 18))
     service.note(f"{jobs.count} timers")
-    service.clients.call_once("plan_jobs", verb, jobs.prefix, str(jobs.count))
+    service.clients.call_once("plan_jobs", f"{verb}/{verb}", jobs.prefix, str(jobs.count))
     return jobs
 
 

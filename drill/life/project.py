@@ -47,23 +47,28 @@ def _install(folder: Path, modules: tuple[str, ...]) -> None:
         (site / source.name).symlink_to(source)
 
 
-def describe(folder: Path, version: Version, protocol: str) -> None:
+def describe(folder: Path, version: Version, protocol: str, *, is_offered: bool) -> None:
     _install(folder, _MODULES + (_MODULES_FOR_TYPES if version.fields else ()))
-    describe_command(folder, ["venv/bin/python", "application.py", *map(str, version)], protocol)
+    command = ["venv/bin/python", "application.py", *map(str, version)]
+    describe_command(folder, command, protocol, is_offered=is_offered)
 
 
-def describe_command(folder: Path, command: list[str], protocol: str) -> None:
-    settings = 'checkpoint_slots = 16\nidempotency_ms = "7 d"\ncommand_ms = 1000'
-    describe_application(folder, f"command = {json.dumps(command)}", protocol, settings=settings)
+def describe_command(folder: Path, command: list[str], protocol: str, *, is_offered: bool = False) -> None:
+    """An offer fuzzes each program, and chooses the distance of checkpoints itself."""
+    settings = 'idempotency_ms = "7 d"\ncommand_ms = 1000' + ("" if is_offered else "\ncheckpoint_slots = 16")
+    application, fuzz = f"command = {json.dumps(command)}", "required" if is_offered else "off"
+    describe_application(folder, application, protocol, settings=settings, fuzz=fuzz)
 
 
-def describe_application(folder: Path, application: str, protocol: str, *, settings: str = "") -> None:
+def describe_application(
+    folder: Path, application: str, protocol: str, *, settings: str = "", fuzz: str = "off"
+) -> None:
     (folder / DESCRIPTION).write_text(f"""\
 name = "{NAME}"
 
 [application]
 {application}
-fuzz = "off"
+fuzz = "{fuzz}"
 
 [wish]
 faults = 1

@@ -12,6 +12,7 @@ from . import checks, steps
 from .command import Command
 from .model.facts import Violation
 from .model.service import REPLICAS, Model
+from .project import NAME
 from .report import StepResult, Verdict
 from .service import Service
 
@@ -23,10 +24,11 @@ class Plan:
     count: int
     # If it has kinds, they come in turn.
     only: list[str]
+    is_offered: bool = False
 
     def line(self) -> str:
         only = f" --only {','.join(self.only)}" if self.only else ""
-        return f"drill/run --seed {self.seed} --steps {self.count}{only}"
+        return f"drill/run --seed {self.seed} --steps {self.count}{only}{' --at' if self.is_offered else ''}"
 
     def kinds(self, model: Model) -> Iterator[str]:
         """Reads the model before each step. A step that another one needs does not count."""
@@ -42,7 +44,10 @@ def live(plan: Plan, folder: Path, report: Callable[[StepResult], None]) -> Verd
     model = Model(list(REPLICAS)[plan.seed % len(REPLICAS)])
     began_s = time.monotonic()
     try:
-        service = Service(Command(plan.program, folder), folder, model, plan.seed)
+        command = Command(plan.program, folder)
+        if plan.is_offered:
+            command.use_own_offer()
+        service = Service(command, folder, model, plan.seed)
     except (Violation, OSError) as error:
         return Verdict("error", f"the service was not created: {error}")
     service.note(model.protocol)
@@ -59,4 +64,7 @@ def live(plan: Plan, folder: Path, report: Callable[[StepResult], None]) -> Verd
         finally:
             report(StepResult(number, kind, service.notes, round(time.monotonic() - began_s, 3), pause_s))
         service.notes, began_s = [], time.monotonic()
+    if plan.is_offered:
+        # The control groups of killed replicas would stay.
+        command.run("down", NAME, "--erase")
     return Verdict("passed")

@@ -27,8 +27,16 @@ class Service:
         self._took_s: dict[str, float] = {}
         project.create(folder)
         self.apply()
-        gateways = [command.start("gateway", NAME, "--listen", "127.0.0.1:0", *it) for it in _GATEWAYS]
-        self.clients = Clients(model, [f"http://{gateway['listen']}" for gateway in gateways], seed)
+        self._addresses = ["127.0.0.1:0"] * len(_GATEWAYS)
+        self.start_gateways()
+        self.clients = Clients(model, [f"http://{address}" for address in self._addresses], seed)
+
+    def start_gateways(self) -> None:
+        """They keep their first addresses."""
+        self._addresses = [
+            self.command.start("gateway", NAME, "--listen", address, *flags)["listen"]
+            for address, flags in zip(self._addresses, _GATEWAYS, strict=True)
+        ]
 
     def note(self, text: str) -> None:
         self.notes.append(text)
@@ -36,8 +44,9 @@ class Service:
 
     def apply(self, *flags: str) -> None:
         """Gives the service the version and the protocol of the model."""
-        project.describe(self._folder, self.model.version, self.model.protocol)
-        self.administer("apply", DESCRIPTION, *flags)
+        is_offered = self.command.is_offered
+        project.describe(self._folder, self.model.version, self.model.protocol, is_offered=is_offered)
+        self.administer("apply", DESCRIPTION, *flags, *(("--cores", "1") if is_offered else ()))
 
     def administer(self, *words: str) -> None:
         """Runs a command that the step `interrupt` may kill. A repeat must then complete it."""
@@ -49,6 +58,9 @@ class Service:
             if self.command.kill_after(delay_s, *words):
                 self.kill_share = None
                 self.note(f"killed `{verb}` after {delay_s:.1f} s")
+                if self.command.is_offered:
+                    # The operation outlasts its command, and a service has one at a time.
+                    self.command.run("operations", str(self.command.run("operations")[0]["id"]))
                 self.command.run(*words)
                 return
         self._took_s[verb] = time.monotonic() - began_s

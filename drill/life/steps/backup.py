@@ -1,4 +1,4 @@
-"""Takes a backup with keys. It must have all that was acknowledged before."""
+"""Takes a backup, with keys unless an offer has them. It must have all that was acknowledged before."""
 
 from random import Random
 
@@ -13,7 +13,8 @@ def run(service: Service, random: Random) -> None:
     model = service.model
     file, seen = f"{len(model.backups) + 1}.backup", model.history.seen
     service.note(file)
-    service.administer("backup", NAME, file, "--with-keys", "--passphrase-file", PASSPHRASE)
+    keys = () if service.command.is_offered else ("--with-keys", "--passphrase-file", PASSPHRASE)
+    service.administer("backup", NAME, file, *keys)
     length = service.command.run("inspect", f"./{file}", "journal", "--limit", "1")["entries"]["total"]
     with service.clients.lock:
         contents = model.history.prefix(length, seen_before=seen)

@@ -1,10 +1,16 @@
-"""Erases the service, and restores any earlier backup with its keys. The gateways keep running."""
+"""Erases the service, and restores any earlier backup.
+
+With its keys, the gateways keep running. An offer restores under a new key, so there they start again.
+"""
 
 from random import Random
 
-from ..model.service import Model
+from ..model.service import Backup, Model
 from ..project import NAME, PASSPHRASE
 from ..service import Service
+
+# An offer keeps the last five files, and an interrupted step makes two.
+_OFFERED_BACKUPS = 2
 
 
 def needs(model: Model) -> str | None:
@@ -12,13 +18,23 @@ def needs(model: Model) -> str | None:
 
 
 def run(service: Service, random: Random) -> None:
-    backup = random.choice(service.model.backups)
+    backup = random.choice(service.model.backups[-_OFFERED_BACKUPS if service.command.is_offered else 0 :])
     service.note(f"{backup.file} of {backup.protocol}")
     # So that the restore loses writes which the gateways remember.
     service.clients.wait_until_served()
     before = service.model.history
+    if service.command.is_offered:
+        with service.clients.losing_idempotency_keys():
+            service.command.stop_started()
+            _restore(service, backup)
+            service.start_gateways()
+    else:
+        _restore(service, backup, "--passphrase-file", PASSPHRASE)
+    service.clients.repeat_lost_writes(before)
+
+
+def _restore(service: Service, backup: Backup, *flags: str) -> None:
     service.command.run("down", NAME, "--erase")
     with service.clients.lock:
         service.model.restore(backup)
-    service.command.run("restore", backup.file, "--passphrase-file", PASSPHRASE)
-    service.clients.repeat_lost_writes(before)
+    service.command.run("restore", backup.file, *flags)
