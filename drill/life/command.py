@@ -42,7 +42,9 @@ class Command:
         """Starts an offer on loopback. All later commands act there."""
         server = self.start("serve", "--listen", "127.0.0.1:0", "--dir", "offer")
         login = [str(self._program), "login", server["url"]]
-        subprocess.run(login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True)
+        subprocess.run(
+            login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True
+        )
         self._at, self._started = ("--at", server["url"]), []
 
     def stop_started(self) -> None:

@@ -48,6 +48,11 @@ pub trait Request: Operation + Serialize + DeserializeOwned + JsonSchema + Send 
         Ok(())
     }
 
+    /// Whether these arguments make an order a mere view.
+    fn only_reads(&self) -> bool {
+        false
+    }
+
     /// For the audit log, which appends the name of the service.
     fn purpose(&self) -> String {
         Self::NAME.to_owned()
@@ -110,7 +115,7 @@ impl<R: Request> AnyRequest for R {
     }
 
     fn mode(&self) -> Mode {
-        R::MODE
+        if self.only_reads() { Mode::View } else { R::MODE }
     }
 
     fn is_heavy(&self) -> bool {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use access::{AddToken, Authenticate, Found, RemoveCustomer, RevokeToken, SetCustomer};
-pub use acting::{Acting, Action, Note, Recall, Repeatable};
+pub use acting::{Acting, Action, Note, NoteOrder, Recall, Repeatable};
 pub use leading::{
     Advance, Duty, Fenced, Finish, Heartbeat, LEASE_MS, Report, Resign, Standing, Store, Write,
 };
@@ -60,6 +60,7 @@ commands! {
     Authenticate: Authenticate,
     Recall: Recall,
     Note: Acting<Note>,
+    NoteOrder: Acting<NoteOrder>,
     SetCustomer: Acting<SetCustomer>,
     RemoveCustomer: Acting<RemoveCustomer>,
     AddToken: Acting<AddToken>,

@@ -209,7 +209,8 @@ impl Outcome {
         let whole = Outcome { error, warnings, report, ..self };
         // A part of a document would be no JSON.
         let fits = serde_json::json!(whole).to_string().len() <= WITH_ANSWER_BYTES_MAX;
-        Outcome { answer: whole.answer.filter(|_| fits), ..whole }
+        let brief = |it: Answer| Answer::new(&serde_json::Map::new(), shortened(it.text, LINE_BYTES_MAX));
+        Outcome { answer: if fits { whole.answer } else { whole.answer.map(brief) }, ..whole }
     }
 }
 

@@ -61,7 +61,11 @@ impl Ledger {
             _ => Reason::Unavailable.because("the ledger of the offer does not answer"),
         })?;
         let unreadable = |_| Reason::Unavailable.because("the ledger runs another smrcloud than this server");
-        serde_json::from_slice(&answer.outcome).map_err(unreadable)?
+        let reply: Result<R, Refusal> = serde_json::from_slice(&answer.outcome).map_err(unreadable)?;
+        // An earlier ledger refuses so what it does not know. That is certain, and no repeat helps.
+        reply.map_err(|it| {
+            if it.reason == Reason::Unavailable { Reason::Conflict.because(it.message) } else { it }
+        })
     }
 
     fn connection(&self) -> MutexGuard<'_, (Descriptor, Client)> {

@@ -33,6 +33,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A server waits at most 8 s for each step in the ledger.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A server sends an order for up to 60 s.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(90);
+
 /// For the body of a request or a reply, and for the copy of an upload to a second server.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
@@ -140,7 +143,7 @@ impl Offer {
         request: &dyn AnyRequest,
     ) -> Result<Answer, Trouble> {
         let effect = if request.mode() == Mode::View { Effect::None } else { Effect::EachTime };
-        let timeout = if request.is_heavy() { TRANSFER_TIMEOUT } else { REPLY_TIMEOUT };
+        let timeout = if request.is_heavy() { TRANSFER_TIMEOUT } else { ORDER_TIMEOUT };
         self.send(
             &Exchange { method: &Method::POST, path, payload, effect, accepts: ANSWER_TYPE, timeout },
             document,
@@ -258,17 +261,13 @@ fn accepted(response: Response<Body>) -> Result<Response<Body>, Failure> {
     if status.is_server_error() {
         return Err(Failure::Lost(error.map_or_else(|_| status.to_string(), |error| error.error)));
     }
-    let foreign =
-        |_| Failure::TurnedAway(Trouble::new(format!("the server answers {status}, and is no offer")));
+    let foreign = |_| Failure::Refused(Trouble::new(format!("the server answers {status}, and is no offer")));
     let error = error.map_err(foreign)?;
     let trouble = Trouble::new(&error.error).details(serde_json::json!(error));
-    Err(match error.reason {
-        Reason::Unauthenticated => {
-            Failure::TurnedAway(trouble.help("`smrcloud login URL` stores another token"))
-        }
-        Reason::Malformed | Reason::TooMany => Failure::TurnedAway(trouble),
-        _ => Failure::Refused(trouble),
-    })
+    Err(Failure::Refused(match error.reason {
+        Reason::Unauthenticated => trouble.help("`smrcloud login URL` stores another token"),
+        _ => trouble,
+    }))
 }
 
 fn document<T: DeserializeOwned>(response: Response<Body>) -> Result<T, Failure> {

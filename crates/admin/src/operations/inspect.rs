@@ -5,7 +5,7 @@ mod words;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Subject, inspect, inspect_backup};
+use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Shown, Subject, inspect, inspect_backup};
 use smr_cloud::restore::Backup;
 use smr_ledger::{Answer, Role};
 use smr_plan::ServiceName;
@@ -18,6 +18,7 @@ const ITEMS: usize = 20;
 
 /// Of each list at an offer, whose server has the whole answer in memory.
 pub(super) const OFFERED_ITEMS_MAX: usize = 1000;
+const OFFERED_BYTES_MAX: usize = 16 << 20;
 
 /// Show the containers, entries, timers and waiting commands.
 #[derive(Args, Default, Serialize, Deserialize, JsonSchema)]
@@ -111,21 +112,35 @@ impl Operation for Inspect {
 
     async fn perform(&self, service: &Service<'_>) -> Result<Inspection, Error> {
         let (query, record) = (self.query()?, service.record()?);
-        if service.customer.is_some() && query.limit > OFFERED_ITEMS_MAX {
-            return Err(Error::failed(format!(
-                "an offer lists at most {OFFERED_ITEMS_MAX} items; for more, take a backup and inspect its file"
-            )));
-        }
+        let within = |amount, most, what| match service.customer.is_some() && amount > most {
+            true => Err(Error::failed(format!(
+                "an offer lists at most {most} {what}; lower --limit, or take a backup and inspect its file"
+            ))),
+            false => Ok(()),
+        };
+        within(query.limit, OFFERED_ITEMS_MAX, "items")?;
         service.follower.count(0, None, "the service takes a checkpoint");
         let on_section =
             |done: u32, of: u32| service.follower.count(done.into(), Some(of.into()), "parts of the state");
         let found = inspect(service.dir, &record, service.provider, &query, on_section)
             .await
             .map_err(Error::failed)?;
+        within(listed_bytes(&found), OFFERED_BYTES_MAX, "bytes")?;
         Ok(Inspection { name: ServiceName::new(&service.name()).unwrap_or(found.name), ..found })
     }
 
     fn answer(&self, _: &Service<'_>, inspection: &Inspection) -> Answer {
         self.shown(inspection)
     }
+}
+
+fn listed_bytes(Inspection { entries, timers, waiting, .. }: &Inspection) -> usize {
+    let entries = entries.iter().flat_map(|all| &all.items).flat_map(|it| [&it.key, &it.value]);
+    let timers = timers.iter().flat_map(|all| &all.items).map(|it| &it.command);
+    let waiting = waiting.iter().flat_map(|all| &all.items).map(|it| &it.command);
+    let bytes = |shown: &Shown| match shown {
+        Shown::Json(text) | Shown::Text(text) | Shown::Hex { hex: text, .. } => text.len(),
+        Shown::Differs => 0,
+    };
+    entries.chain(timers).chain(waiting).map(bytes).sum()
 }

@@ -63,7 +63,10 @@ impl Operation for Status {
         let execution = words::execution(&record.blueprint, scheduler::running_atomicity(&health));
         let mut status = ServiceStatus::new(health, record);
         status.backups = BackupStatus::read(dir, record);
-        status.read_core_use(dir, record);
+        // Only the leader of an offer has these figures, and `usage` shows them there.
+        if service.customer.is_none() {
+            status.read_core_use(dir, record);
+        }
         status.promises = Promise::read(dir, record, &status.group);
         Ok(Report { status, execution })
     }

@@ -22,6 +22,10 @@ impl Request for TimerRequest {
     const MODE: Mode = Mode::Order;
     const IS_HEAVY: bool = true;
 
+    fn only_reads(&self) -> bool {
+        self.action.is_none()
+    }
+
     fn purpose(&self) -> String {
         format!("{} the timers of", if self.action.is_some() { "change" } else { "read" })
     }

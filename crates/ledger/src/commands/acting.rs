@@ -57,6 +57,10 @@ pub struct Recall(pub Name, pub Repeatable);
 #[derive(Serialize, Deserialize)]
 pub struct Note(pub String);
 
+/// As [`Note`], for an order that the server is about to send. It counts as a change.
+#[derive(Serialize, Deserialize)]
+pub struct NoteOrder(pub String);
+
 impl<A: Action> Command for Acting<A> {
     type Reply = A::Reply;
 
@@ -111,6 +115,18 @@ impl Action for Note {
     type Reply = ();
 
     const IS_CHANGE: bool = false;
+
+    fn words(&self) -> String {
+        self.0.clone()
+    }
+
+    fn act(self, _: &Caller, _: &mut Ledger) -> Result<(), Refusal> {
+        Ok(())
+    }
+}
+
+impl Action for NoteOrder {
+    type Reply = ();
 
     fn words(&self) -> String {
         self.0.clone()

@@ -177,8 +177,13 @@ impl Write for Finish {
         let (Finish { service: id, operation: ended, mut outcome, is_gone }, now_ms) = (self, ledger.now_ms);
         let service = accrued(ledger, id)?;
         let Some(open) = service.open.take_if(|open| open.operation == ended) else { return Ok(()) };
-        if outcome.error.is_none() && matches!(open.work.effect(), Work::Rollback(_)) {
-            // A later change without an upload would release the withdrawn program again.
+        let may_run_another = match open.work.effect() {
+            Work::Rollback(_) => outcome.error.is_none() || open.is_cancelled,
+            Work::Apply { .. } => open.is_cancelled,
+            _ => false,
+        };
+        if may_run_another {
+            // A later change without an upload would release the previous program again.
             service.spec.upload = None;
         }
         if outcome.error.is_none()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use smr_cloud::{Home, Places, Record, ServiceDir};
 use smr_crypto::IdentityKey;
-use smr_ledger::commands::{Acting, Authenticate, LEASE_MS, Note};
+use smr_ledger::commands::{Acting, Authenticate, LEASE_MS, Note, NoteOrder};
 use smr_ledger::{Reason, Service, Sha256, Token};
 use tempfile::TempDir;
 
@@ -55,8 +55,7 @@ impl Backend for Server {
         let service = call.service().await?;
         let action = Note(format!("{purpose} {}", service.name));
         call.ask(Acting { caller: call.caller(), repeatable: None, action }).await?;
-        let early = || Reason::Conflict.because(format!("{} has no replicas yet", call.subject)).into();
-        Opened::of(&call.server, service)?.ok_or_else(early)
+        Opened::with_replicas(call, service)
     }
 
     fn trial_client(call: &Call) -> IdentityKey {
@@ -65,6 +64,23 @@ impl Backend for Server {
 }
 
 impl Opened {
+    /// As [`Backend::open`], but the audit log keeps the entry among the changes.
+    pub(super) async fn for_order(call: &Call, purpose: &str) -> Result<Opened, Error> {
+        let service = call.service().await?;
+        if service.is_ledger() {
+            // After a pause, no server could check the token of a request that resumes it.
+            return Err(Reason::Conflict.because("the ledger takes no orders").into());
+        }
+        let action = NoteOrder(format!("{purpose} {}", service.name));
+        call.ask(Acting { caller: call.caller(), repeatable: None, action }).await?;
+        Opened::with_replicas(call, service)
+    }
+
+    fn with_replicas(call: &Call, service: Service) -> Result<Opened, Error> {
+        let early = || Reason::Conflict.because(format!("{} has no replicas yet", call.subject)).into();
+        Opened::of(&call.server, service)?.ok_or_else(early)
+    }
+
     /// Any server can ask the agents, with a temporary copy of the files. `None` while there are no files.
     pub(super) fn of(server: &Arc<Server>, service: Service) -> Result<Option<Opened>, Error> {
         let Some(files) = server.files_of(&service)? else { return Ok(None) };

@@ -8,7 +8,7 @@ use hyper::header::ACCEPT;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 use smr_admin::operations::list;
-use smr_admin::{Answer, Customer, List, Mode, Request, Service, Unfollowed};
+use smr_admin::{Answer, AnyRequest, Customer, List, Mode, Request, Service, Unfollowed};
 use smr_cloud::DeployOptions;
 use smr_ledger::{Reason, Refusal};
 use tokio::runtime::Handle;
@@ -89,7 +89,10 @@ impl<R: Request> Reply for Answered<R> {
 
 async fn answer<R: Request>(call: Call, Checked(request): Checked<R>) -> Result<Answered<R>, Error> {
     let purpose = request.purpose();
-    let opened = Server::open(&call, &purpose).await?;
+    let opened = match request.mode() {
+        Mode::View => Server::open(&call, &purpose).await?,
+        _ => Opened::for_order(&call, &purpose).await?,
+    };
     let options = call.server.options(opened.dir.path());
     let turn = if R::IS_HEAVY { Some(INSPECTIONS.acquire().await) } else { None };
     // `cloud` reads and hashes files without yielding.

@@ -6,8 +6,8 @@ use std::future::pending;
 use futures_util::future::LocalBoxFuture;
 use smr_admin::Follower;
 use smr_cloud::Progress;
-use smr_ledger::Open;
 use smr_ledger::commands::{Advance, Duty};
+use smr_ledger::{Open, Work};
 use tracing::warn;
 
 use super::Controller;
@@ -23,6 +23,14 @@ pub(super) struct InLedger<'a> {
 impl<'a> InLedger<'a> {
     pub(super) fn new(controller: &'a Controller, open: &'a Open) -> InLedger<'a> {
         InLedger { controller, open, said: RefCell::default(), warnings: RefCell::default() }
+    }
+
+    /// Only the attempt that stops the replicas for a release knows that it has to start them again.
+    fn may_resume_a_release(&self) -> bool {
+        let at_start = &self.controller.service;
+        at_start.is_created
+            && at_start.open.as_ref().is_some_and(|open| open.operation == self.open.operation)
+            && !matches!(self.open.work, Work::Replace(_) | Work::Request { .. })
     }
 }
 
@@ -57,6 +65,10 @@ impl Follower for InLedger<'_> {
         Box::pin(async move {
             // At the end of a term, the operation stays as it is for the next leader.
             if self.controller.duties.clone().wait_for(is_cancelled).await.is_err() {
+                pending::<()>().await;
+            }
+            if self.may_resume_a_release() {
+                self.say("it is not cancelled: an earlier leader may have begun a release, which has to be completed");
                 pending::<()>().await;
             }
             self.say("cancelling; if the program is being changed, that is completed first");

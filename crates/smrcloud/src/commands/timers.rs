@@ -4,11 +4,10 @@ use std::process::ExitCode;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
-use smr_admin::Mode;
 use smr_app::host::timers::TimerAction;
 use smr_cloud::timers::{self, TimerRequest};
 
-use crate::administration::{Administration, Anywhere, show};
+use crate::administration::{Administration, Anywhere};
 use crate::output::{Code, Output, Trouble};
 
 #[derive(Args)]
@@ -56,11 +55,11 @@ enum Action {
 impl Anywhere for Timers {
     fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
         let Timers { service, action, name, prefix, verb: verbs, parked, waiting, all, limit } = self;
-        let (action, mode) = match action {
-            Action::List => (None, Mode::View),
-            Action::Retry => (Some(TimerAction::Retry), Mode::Order),
-            Action::Cancel => (Some(TimerAction::Cancel), Mode::Order),
-            Action::Park => (Some(TimerAction::Park), Mode::Order),
+        let action = match action {
+            Action::List => None,
+            Action::Retry => Some(TimerAction::Retry),
+            Action::Cancel => Some(TimerAction::Cancel),
+            Action::Park => Some(TimerAction::Park),
         };
         let (prefix, limit) = (prefix.unwrap_or_default(), Some(limit));
         let request = TimerRequest { action, name, prefix, verbs, parked, waiting, all, limit };
@@ -69,6 +68,6 @@ impl Anywhere for Timers {
                 .help("add --name, --prefix, --verb, --parked, --waiting or --all")
                 .code(Code::Arguments)
         })?;
-        show(&administration.submit(&service, &request, output)?, mode, output)
+        administration.run(&service, &request, output)
     }
 }

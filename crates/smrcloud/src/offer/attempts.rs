@@ -26,8 +26,7 @@ pub(super) enum Failure {
     Unsent(String),
     /// The server may have acted, but its answer has not arrived.
     Lost(String),
-    /// Refused before its idempotency key was looked up, so this says nothing about an earlier attempt.
-    TurnedAway(Trouble),
+    /// This says nothing about an earlier attempt, which may be the cause, or may still be under way.
     Refused(Trouble),
 }
 
@@ -48,8 +47,7 @@ impl Attempts {
         self.may_have_acted |= matches!(failure, Failure::Lost(_)) && self.effect != Effect::None;
         match failure {
             Failure::Unsent(why) | Failure::Lost(why) => self.errors.push(format!("{url}: {why}")),
-            Failure::TurnedAway(trouble) => return Break(self.ending(trouble)),
-            Failure::Refused(trouble) => return Break(trouble),
+            Failure::Refused(trouble) => return Break(self.ending(trouble)),
         }
         let (rounds, rest) = (self.errors.len() / self.servers, self.errors.len() % self.servers);
         let pause = match (self.may_have_acted, self.effect) {
@@ -105,7 +103,6 @@ mod tests {
             let failure = match failures[count.min(failures.len()) - 1] {
                 "unsent" => ureq::Error::Io(ErrorKind::ConnectionRefused.into()).into(),
                 "lost" => ureq::Error::Io(ErrorKind::UnexpectedEof.into()).into(),
-                "turned away" => Failure::TurnedAway(Trouble::new("429")),
                 _ => Failure::Refused(Trouble::new("409")),
             };
             Some((count, attempts.after("url", failure).break_value()?.exit_code()))
@@ -117,7 +114,7 @@ mod tests {
     fn a_lost_answer_is_repeated_under_its_key_or_reported_as_unknown() {
         assert_eq!(run(Effect::Once, &["lost"]), (8, Code::Unknown));
         assert_eq!(run(Effect::Once, &["lost", "unsent"]), (8, Code::Unknown));
-        assert_eq!(run(Effect::Once, &["lost", "turned away"]), (2, Code::Unknown));
+        assert_eq!(run(Effect::Once, &["lost", "refused"]), (2, Code::Unknown));
         assert_eq!(run(Effect::EachTime, &["lost"]), (1, Code::Unknown));
     }
 
@@ -125,7 +122,6 @@ mod tests {
     fn a_request_that_cannot_have_acted_has_failed() {
         assert_eq!(run(Effect::None, &["lost"]), (2, Code::Failed));
         assert_eq!(run(Effect::EachTime, &["unsent"]), (2, Code::Failed));
-        assert_eq!(run(Effect::Once, &["unsent", "turned away"]), (2, Code::Failed));
-        assert_eq!(run(Effect::Once, &["lost", "refused"]), (2, Code::Failed));
+        assert_eq!(run(Effect::Once, &["unsent", "refused"]), (2, Code::Failed));
     }
 }

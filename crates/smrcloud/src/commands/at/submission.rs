@@ -170,14 +170,15 @@ impl At<'_> {
 
     pub(super) fn ready(&self, (operation, answer): (Operation, Answer)) -> Result<ExitCode, Trouble> {
         let name = operation.service.to_string();
-        let Callee { descriptor, application, .. } =
-            self.offer.get(&path(&name, "/descriptor?full=true")?)?;
+        // The operation has succeeded, whatever becomes of this request.
+        let callee = self.offer.get::<Callee>(&path(&name, "/descriptor?full=true")?).ok();
+        let (descriptor, application) = callee.map(|it| (it.descriptor, it.application)).unzip();
         let text = format!(
             "{}\nself-test    {}\n\nTry, each with --at {}:\n{}",
             answer.text,
             SelfTest::Unlisted,
             self.offer.url(),
-            up::first_commands(&name, application.as_ref()).join("\n")
+            up::first_commands(&name, application.flatten().as_ref()).join("\n")
         );
         let further = json!({ "operation": operation, "descriptor": descriptor, "verified": false });
         show(&with_fields(Answer { text, ..answer }, &further), Mode::Change, self.output)

@@ -33,6 +33,7 @@ async fn commands_answer_alike_at_an_offer_and_an_operation_that_hangs_is_cancel
     assert!(here.as_object().unwrap().keys().all(|field| there.get(field).is_some()), "{there}");
     assert_eq!([&there["group"]["name"], &there["service"]["name"]], ["shop"; 2]);
     assert!(!["service-0", "/first"].iter().any(|own| there.to_string().contains(own)), "{there}");
+    assert!(scene.refused("provider", "pause ledger ''").contains("takes no orders"));
 
     let pid = |replica: usize| &there["replicas"][replica]["pid"];
     let signal = |name| scene.project.run(&format!("kill -{name} {} {}", pid(0), pid(1)));
