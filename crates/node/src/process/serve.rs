@@ -317,9 +317,10 @@ impl Provisioned {
         }
         let has_checkpoint = disk.as_ref().is_some_and(|opened| opened.found.checkpoint.is_some());
         let initial = if has_checkpoint { Ok(Vec::new()) } else { initial_state::read(&self.dir, &genesis) };
+        // A later member has no such file, nor has a replica that was restored from a later backup.
+        let fetches_state = returns || order.is_some();
         let initial = match initial {
-            // A replica that was restored from a later backup has no such file. It fetches the state.
-            Err(FileError::Io { error, .. }) if returns && error.kind() == io::ErrorKind::NotFound => {
+            Err(FileError::Io { error, .. }) if fetches_state && error.kind() == io::ErrorKind::NotFound => {
                 Vec::new()
             }
             initial => initial?,

@@ -201,6 +201,9 @@ async fn a_service_in_memory_is_restored_under_a_new_key_also_if_a_replica_is_do
     // A replica that starts again begins with the same state.
     new.kill(2);
     until("it is healthy", || new.is_healthy(|status| status["replicas"][2]["restarts"] == 1)).await;
+    // A later member lacks the file with that state.
+    let replaced = new.run(&["replace", "kv", "1"]);
+    assert!(replaced.status.success(), "{}", said(&replaced));
     judge(&made, &new.descriptor()).await;
 }
 
