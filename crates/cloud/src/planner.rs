@@ -26,6 +26,7 @@ pub(crate) mod method;
 pub(crate) mod news;
 mod orders;
 pub(crate) mod preparation;
+pub(crate) mod recovery;
 mod release;
 mod release_orders;
 pub(crate) mod repair;
@@ -67,6 +68,8 @@ const REDELIVERIES_MAX: u32 = 2;
 pub(crate) enum Goal {
     /// The service runs with the described program, clients and settings.
     Up(Box<Startup>),
+    /// The earlier attempt of a restore or rescue is gone, or can continue.
+    Recover(recovery::Attempt),
     /// The change in the record is complete. This is the record when the command began.
     Change(Box<Record>),
     /// The replicas accept the administrator's next key.
@@ -123,6 +126,7 @@ impl Planner {
     pub(crate) fn detail(&self) -> Detail {
         match &self.goal {
             Goal::Up(startup) => startup.detail(),
+            Goal::Recover(_) => Detail::Stores,
             _ => Detail::All,
         }
     }
@@ -137,10 +141,14 @@ impl Planner {
         let outlook = round.follow_handover().and_then(|()| match &mut self.goal {
             Goal::Up(startup) => round.start_up(startup),
             Goal::Change(before) => round.change(before),
+            Goal::Recover(attempt) => round.settle_attempt(attempt),
             Goal::Rekey => round.rekey(),
             Goal::Supervise | Goal::Zone => round.supervise(),
         });
-        round.add_deposits();
+        // The user has yet to confirm a rescue.
+        if !matches!(self.goal, Goal::Recover(_)) {
+            round.add_deposits();
+        }
         round.into_plan(match outlook {
             Ok(()) => Ok(None),
             Err(Halt::Wait(wait)) => Ok(Some(wait)),
@@ -214,7 +222,7 @@ impl Planner {
                 Some(Progress::NotStarted { replica: replica.index(), why: error.to_string() }.into())
             }
             (Goal::Up(startup), _) => return startup.failed(step, error),
-            (Goal::Change(_) | Goal::Rekey, _) => return Err(error),
+            (Goal::Recover(_) | Goal::Change(_) | Goal::Rekey, _) => return Err(error),
         };
         Ok(Recovery::Continue(news))
     }
@@ -228,6 +236,6 @@ impl Goal {
     /// Whether the command holds the lock of the service from its first round to its last. Other planners
     /// take it for one round, so that a wish can be changed while they wait.
     pub(crate) fn holds_lock(&self) -> bool {
-        matches!(self, Goal::Up(_) | Goal::Rekey)
+        matches!(self, Goal::Up(_) | Goal::Recover(_) | Goal::Rekey)
     }
 }

@@ -24,6 +24,7 @@ pub(crate) mod fuzzing;
 mod handover;
 pub(crate) mod numbered;
 mod ports;
+pub(crate) mod recovery;
 pub(crate) mod rehearsal;
 pub(crate) mod release_list;
 mod reversal;
@@ -140,7 +141,7 @@ impl<'a, E: Executor> Reconciler<'a, E> {
                 // Clients may wait for the next steps.
                 Goal::Up(_) if wait == Some(Wait::Performed) => continue,
                 Goal::Up(_) if wait == Some(Wait::Staged) => 200,
-                Goal::Up(_) => 20,
+                Goal::Up(_) | Goal::Recover(_) => 20,
                 Goal::Change(_) | Goal::Rekey => 100,
                 Goal::Supervise | Goal::Zone => 1000,
             };

@@ -3,7 +3,7 @@
 pub mod backup;
 pub mod brake;
 pub mod inspect;
-mod placement;
+pub(crate) mod placement;
 pub mod rescue;
 pub mod restore;
 pub mod scheduled;

@@ -7,14 +7,18 @@
 //! faults end, the service has to reach the wanted state.
 //!
 //! In some runs the replicas have agents, and other machines [adopt](homes) the service while the planners of
-//! the earlier ones continue.
+//! the earlier ones continue. Others [begin](beginnings) with a first start, a restore or a rescue, and in
+//! some of these an offer changes its [leader](leaders).
 //!
 //! A failed run prints the line that repeats it with a trace of its steps.
 
+mod beginnings;
 mod executor;
 mod faults;
 mod handover;
 mod homes;
+mod leaders;
+mod recovery;
 mod staging;
 mod world;
 
@@ -47,11 +51,32 @@ const CALM_TURNS_MAX: u32 = 3000;
 /// From this seed on, commands drain places, and move a service between them and one machine.
 const FIRST_SEED_WITH_PLACES: u64 = 1_000_000;
 
+const FAILURES_MAX: usize = 40;
+
 /// A command or a supervisor. Dropping it kills its process.
 type Actor = Pin<Box<dyn Future<Output = ()>>>;
 
+/// The operation of a command, once that has chosen it. The next leader of an offer repeats it.
+type Open = Rc<RefCell<Option<Operation>>>;
+
+#[derive(Clone)]
+enum Operation {
+    Up(Box<Blueprint>),
+    Change(Wish),
+}
+
 fn run(seed: u64, is_traced: bool) {
-    let world = Rc::new(RefCell::new(World::new(seed, is_traced)));
+    let world = match seed {
+        beginnings::FIRST_SEED.. => beginnings::kill_before_every_step(seed, is_traced),
+        _ => Rc::new(RefCell::new(World::new(seed, is_traced))),
+    };
+    // An ordinary run takes longer than a beginning. Seven shares no factor with the periods of the kinds.
+    if seed >= beginnings::FIRST_SEED && !seed.is_multiple_of(7) {
+        return;
+    }
+    world.borrow_mut().is_calm = false;
+    world.borrow_mut().store_in_ledger();
+    let (is_offer, open) = (world.borrow().is_offer, Open::default());
     let newest = || world.borrow().newest();
     let supervisor = || -> Actor { Box::pin(reconcile(Model::new(&world, newest()), Goal::Supervise)) };
     let (mut supervisors, mut commands) = (vec![supervisor(), supervisor()], Vec::<Actor>::new());
@@ -61,9 +86,18 @@ fn run(seed: u64, is_traced: bool) {
         world.borrow_mut().enter(home);
         if turn < TURNS_WITH_FAULTS {
             match below(60) {
+                0..3 if is_offer && commands.is_empty() => {
+                    open.take();
+                    commands.push(command(Model::new(&world, home), open.clone()));
+                }
+                3 | 10 if is_offer && world.borrow_mut().change_leader() => {
+                    supervisors.fill_with(supervisor);
+                    commands.fill_with(|| command(Model::new(&world, newest()), open.clone()));
+                }
+                0..4 | 10 if is_offer => {}
                 0..3 if commands.len() < 2 => {
                     let home = if home > 0 { home - below(3) / 2 } else { 0 };
-                    commands.push(command(Model::new(&world, home)));
+                    commands.push(command(Model::new(&world, home), Open::default()));
                 }
                 3 if !commands.is_empty() => drop(commands.remove(below(commands.len()))),
                 4 => supervisors[below(2)] = supervisor(),
@@ -93,25 +127,24 @@ fn run(seed: u64, is_traced: bool) {
 /// Runs the loop. A command may fail while there are faults.
 async fn reconcile(mut model: Model, goal: Goal) {
     let (store, mut planner) = (model.clone(), Planner::new(goal));
-    let result = Reconciler::new(&mut planner, &store, &mut model, &mut |_: Progress| {}).run().await;
+    let mut on_progress = |progress: Progress| {
+        if let Progress::Prepared { .. } = progress {
+            store.world().store_in_ledger();
+        }
+    };
+    let result = Reconciler::new(&mut planner, &store, &mut model, &mut on_progress).run().await;
     store.trace(|| format!("exits: {result:?}"));
 }
 
 /// A command of the administrator, as far as it gets the lock.
-fn command(model: Model) -> Actor {
+fn command(model: Model, open_operation: Open) -> Actor {
     Box::pin(async move {
         let Ok(lock) = model.lock() else { return };
         let mut record = model.world().record.clone();
-        let choice = model.world().random.below(10);
-        let choice = if model.world().log.staging.is_some() { 3 * choice } else { choice };
-        let wish = match choice {
-            3 | 4 | 7 if model.world().has_places => model.world().drain(),
-            0..3 => Wish::Group(Box::new(model.world().other_group())),
-            3 => Wish::Replicas([ReplicaId::at(model.world().random.below(3))].into()),
-            4 => Wish::Shares,
-            5 | 6 => Wish::Withdrawal,
-            _ => {
-                let asked: Blueprint = model.world().other_description();
+        let operation = open_operation.borrow_mut().get_or_insert_with(|| choose(&mut model.world())).clone();
+        let wish = match operation {
+            Operation::Change(wish) => wish,
+            Operation::Up(asked) => {
                 let options = DeployOptions::new("smrcloud".into(), ".".into());
                 return reconcile(model, Goal::Up(Box::new(Startup::resuming(&asked, &options)))).await;
             }
@@ -134,15 +167,31 @@ fn command(model: Model) -> Actor {
     })
 }
 
+fn choose(world: &mut World) -> Operation {
+    let choice = world.random.below(10);
+    Operation::Change(match if world.log.staging.is_some() { 3 * choice } else { choice } {
+        3 | 4 | 7 if world.has_places => world.drain(),
+        0..3 => Wish::Group(Box::new(world.other_group())),
+        3 => Wish::Replicas([ReplicaId::at(world.random.below(3))].into()),
+        4 => Wish::Shares,
+        5 | 6 => Wish::Withdrawal,
+        _ => return Operation::Up(Box::new(world.other_description())),
+    })
+}
+
 fn run_all(seeds: impl Iterator<Item = u64>) {
     if let Ok(seed) = std::env::var("SEED") {
         return run(seed.parse().expect("SEED is a number"), true);
     }
-    for seed in seeds {
-        let has_passed = std::panic::catch_unwind(|| run(seed, false)).is_ok();
-        let tests = "--lib simulator:: -- --include-ignored --skip extended_ --nocapture";
-        assert!(has_passed, "repeat it: SEED={seed} cargo test --workspace {tests}");
-    }
+    let failed = Vec::from_iter(
+        seeds.filter(|seed| std::panic::catch_unwind(|| run(*seed, false)).is_err()).take(FAILURES_MAX),
+    );
+    let tests = "--lib simulator:: -- --include-ignored --skip extended_ --nocapture";
+    assert!(
+        failed.is_empty(),
+        "{failed:?} fail; repeat one: SEED={} cargo test --workspace {tests}",
+        failed[0]
+    );
 }
 
 #[test]
@@ -173,6 +222,22 @@ fn a_replica_that_only_the_administrator_reaches_does_not_count_as_working() {
 #[ignore = "takes seconds; .ci/run runs it"]
 fn a_release_without_a_stop_ends_wherever_its_command_is_killed() {
     run_all(staging::FIRST_SEED..staging::FIRST_SEED + 80);
+}
+
+#[test]
+#[ignore = "takes seconds; .ci/run runs it"]
+fn a_first_start_a_restore_and_a_rescue_finish_after_a_kill_before_every_step() {
+    run_all(beginnings::FIRST_SEED..beginnings::FIRST_SEED + 200);
+}
+
+#[test]
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_ten_thousand_seeds_with_a_kill_before_every_step() {
+    std::thread::scope(|scope| {
+        let half = |from| run_all((from..from + 5000).map(|seed| beginnings::FIRST_SEED + seed));
+        scope.spawn(move || half(0));
+        half(5000);
+    });
 }
 
 #[test]

@@ -19,11 +19,13 @@ pub(crate) mod privacy;
 pub(crate) mod programs;
 pub(crate) mod record;
 pub(crate) mod record_store;
+pub(crate) mod recovery;
 pub(crate) mod refusal;
 pub(crate) mod releases;
 pub(crate) mod revision;
 pub(crate) mod rules;
 pub mod service;
+pub mod statement;
 
 use smr_crypto::IdentityKey;
 use smr_replica::{Genesis, Reconfiguration};

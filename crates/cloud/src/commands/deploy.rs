@@ -27,6 +27,7 @@ use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::targets;
 use crate::planner::news::Progress;
+use crate::planner::recovery::Sequel;
 use crate::planner::stages::protocol_of;
 pub use crate::planner::startup::Pending;
 use crate::planner::startup::{Shortfalls, Startup};
@@ -48,6 +49,7 @@ use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::{Lock, RecordStore};
+use crate::state::recovery::OpenRecovery;
 use crate::state::service::{Home, ServiceDir, ServiceError};
 
 /// Lines that remain of the log of a failed replica.
@@ -177,10 +179,42 @@ pub async fn deploy(
         lock = lock_in_turn(&service, options) => lock?,
         () = &mut interrupted => return Err(DeployError::Interrupted),
     };
-    if let Some(aside) = service.interrupted_rescue().filter(|_| options.initial.is_none()) {
+    let restore =
+        options.initial.as_ref().map(|state| OpenRecovery { request: state.digest(), rescue: None });
+    if let Some(restore) = &restore {
+        let sequel = Administrator::new(&service, options, provider).settle_restore(restore.request).await?;
+        if sequel == Sequel::Begin && service.record()?.is_some_and(|record| record.is_being_restored()) {
+            return Err(DeployError::HalfRestored { name });
+        }
+    } else if let Some(aside) = service.revocable_rescue()
+        && !is_published(&service)
+    {
         return Err(DeployError::HalfRescued { name, aside });
     }
+    Box::pin(deploy_locked(service, blueprint, options, restore, provider, on_progress, interrupted)).await
+}
+
+/// Whether clients may have a descriptor of the service.
+pub(crate) fn is_published(service: &ServiceDir) -> bool {
+    service.record().map_or(true, |record| record.is_some_and(|record| record.descriptor.is_some()))
+}
+
+/// As [`deploy`], for a caller that holds the lock. The record of a new service gets the `recovery`.
+pub(crate) async fn deploy_locked(
+    service: ServiceDir,
+    blueprint: &Blueprint,
+    options: &DeployOptions,
+    recovery: Option<OpenRecovery>,
+    provider: &dyn Provider,
+    on_progress: impl FnMut(Progress),
+    interrupted: impl Future<Output = ()>,
+) -> Result<Deployed, DeployError> {
+    let (name, is_rescue) = (blueprint.name.clone(), recovery.iter().any(|open| open.rescue.is_some()));
     let known = resumable(&service, blueprint, options, provider).await?;
+    // Its replicas are about to answer clients. A service in memory may still lose all, and begin again.
+    if known.as_ref().is_some_and(|known| is_on_disk(&known.blueprint) || known.recovery.is_none()) {
+        service.make_rescue_final()?;
+    }
     if let Some(noted) = known.clone().map(|known| options.noted_in(known))
         && Some(&noted) != known.as_ref()
     {
@@ -211,6 +245,7 @@ pub async fn deploy(
                     &service,
                     blueprint,
                     options,
+                    recovery,
                     provider,
                     &mut executor.program_warnings,
                     &mut on_progress,
@@ -264,7 +299,9 @@ pub async fn deploy(
             });
         }
         // The service runs on the replicas that were started here.
-        Err(error) if is_in_service.get() => return Err(error),
+        Err(error) if is_in_service.get() || matches!(error, DeployError::RecoveryOpen(_)) => {
+            return Err(error);
+        }
         // This machine may be shutting down, and the service may depend on these replicas by now.
         Err(error)
             if (is_renewing.get() || matches!(error, DeployError::Interrupted))
@@ -278,8 +315,11 @@ pub async fn deploy(
     };
     let has_given_up = matches!(*error, DeployError::Halted(_) | DeployError::ReplicaEnded { .. });
     // Clients of a restored service call meanwhile, and their commands must not be erased.
-    let is_undone = options.is_restored && (has_given_up || !serves(&service, provider).await);
-    let resumes = known.is_some() && !is_undone;
+    let is_first_start = known.as_ref().is_some_and(|known| known.stopped && known.is_unstarted());
+    let is_undone =
+        options.is_restored && is_first_start && (has_given_up || !serves(&service, provider).await);
+    let resumes =
+        (known.is_some() && !is_undone) || (is_rescue && is_on_disk(blueprint) && is_published(&service));
     Err(match clean(&service, provider, &started, resumes, &error).await {
         Ok(None) => *error,
         Ok(Some(dir)) if resumes => DeployError::NotResumed { error, dir },
@@ -313,6 +353,7 @@ async fn create(
     service: &ServiceDir,
     asked: &Blueprint,
     options: &DeployOptions,
+    recovery: Option<OpenRecovery>,
     provider: &dyn Provider,
     program_warnings: &mut Vec<String>,
     on_progress: &mut dyn FnMut(Progress),
@@ -339,6 +380,7 @@ async fn create(
     service.administrator()?;
     let record = Record {
         has_initial_state: options.initial.is_some(),
+        recovery: recovery.map(Box::new),
         fuzzed_cost: described.fuzzed_cost(service.home()),
         ..Record::new(blueprint.clone())
     };
@@ -400,6 +442,7 @@ async fn resumable(
     };
     if is_same
         && (has_news
+            || alive > 0 && record.recovery.is_some()
             || alive > 0 && !agents::outdated(&record, asked, provider).await.is_empty()
             || is_on_disk
                 && (alive < of || is_another(service, asked, options).await || has_orders().await?))

@@ -14,6 +14,7 @@ use smr_wire::ReplicaId;
 use super::locked;
 use crate::inventory::collection::{ASK_TIMEOUT, check_current, places, reach, running};
 use crate::inventory::replica_health::out_of_reach;
+use crate::planner::recovery::is_empty;
 use crate::provider::agent::search::search;
 use crate::provider::machine::{Location, Seen};
 use crate::provider::process::{is_seen, this};
@@ -66,12 +67,11 @@ pub async fn stop_for_rescue(
 ) -> Result<(), RemoveError> {
     let _lock = service.lock_between_repairs().await?;
     let record = service.record()?.ok_or_else(|| ServiceError::NotBegun { name: service.name().clone() })?;
-    let has_state = is_on_disk(&record.blueprint) || !running(provider, &record).await.is_empty();
-    // The service of a killed rescue may have answered clients, so the previous files must not return.
-    if has_state && !service.is_being_rescued(&record) {
-        service.finish_rescue().map_err(ServiceError::from)?;
+    // The rescue erases such an attempt, and reads the previous files again.
+    if service.revocable_rescue().is_some() && is_empty(&record, running(provider, &record).await.len()) {
+        return Ok(());
     }
-    let losses = if is_on_disk(&record.blueprint) || service.interrupted_rescue().is_some() {
+    let losses = if is_on_disk(&record.blueprint) {
         Losses::Refused
     } else {
         // It fails for a replica that is out of reach, and does not count as lost.

@@ -44,17 +44,16 @@ impl Round<'_> {
             // A replica that was restored from a backup may have old addresses.
             self.push(Step::SendAddresses);
         }
+        // Without its directory, a replica would make new keys and wait for a genesis that does not come.
+        let mut startable = exited;
+        startable.retain(|replica| self.inventory.machines[replica.index()].has_genesis);
+        self.install(&startable, up)?;
         // The last supervisor may have missed the stop. It must not take this start for a release.
         if self.record.stopped {
             self.record.watcher = None;
         }
         (self.record.stopped, self.record.refused, up.not_started) = (false, None, None);
-        // Without its directory, a replica would make new keys and wait for a genesis that does not come.
-        for replica in
-            exited.into_iter().filter(|replica| self.inventory.machines[replica.index()].has_genesis)
-        {
-            self.act(replica, Action::Start);
-        }
+        startable.into_iter().for_each(|replica| self.act(replica, Action::Start));
         self.start_partner();
         up.enter(Phase::Serve)
     }

@@ -93,6 +93,7 @@ pub(super) enum Phase {
     Order,
     /// Replaces outdated agents.
     Renew,
+    Recovered,
 }
 
 /// The parts of a description that are not in force.
@@ -199,6 +200,8 @@ impl Startup {
                 Some(Progress::Started { replica: replica.index(), of: record.blueprint.replicas.into() })
             }
             (Step::Begin(genesis), _) => Some(Progress::Begun { service: genesis.service() }),
+            // An offer stores the record upon this, before the next store is replaced.
+            (_, Outcome::Installed(dir)) => Some(Progress::Prepared { dir }),
             (Step::Select(_), _) => self.selection.take(),
             // It follows the checks.
             (Step::SendAddresses, _) => {
@@ -238,13 +241,14 @@ impl Startup {
             _ if matches!(self.phase, Phase::Renew) => Ok(self.renewal.failed(step, &error)),
             // A replica that cannot be started, for example because its disk is read-only, counts as exited.
             (
-                Step::Replica(replica, Action::Start),
+                Step::Replica(replica, Action::Install | Action::Start),
                 DeployError::Provider(_) | DeployError::File(FileError::Io { .. }),
             ) => {
                 let progress = Progress::NotStarted { replica: replica.index(), why: error.to_string() };
                 self.not_started = Some(error);
                 Ok(Recovery::Continue(Some(progress.into())))
             }
+            (Step::SignSuccession | Step::EndRecovery, _) => Err(DeployError::RecoveryOpen(Box::new(error))),
             // The copies only take up space.
             (Step::DeletePrograms, _) => Ok(Recovery::Continue(None)),
             (Step::CopyProgram(_), DeployError::Another { .. }) => Err(error),
@@ -266,8 +270,10 @@ impl Round<'_> {
             Phase::Staged => self.await_staged(up),
             Phase::Roll => self.await_roll(up),
             Phase::Renew => self.renew_agents(up),
+            Phase::Recovered => Ok(()),
             _ => self.release(up),
         };
+        let planned = planned.and_then(|()| self.end_recovery(up));
         let Err(Halt::Fail(error)) = planned else { return planned };
         up.fall_back(error)?;
         self.steps.clear();

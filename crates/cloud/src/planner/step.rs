@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,6 +91,14 @@ pub(crate) enum Step {
     AddKey,
     /// Makes the next key the only one.
     ReplaceKey,
+    /// Stops and erases the service that a restore or rescue has begun, with its record.
+    EraseAttempt,
+    /// Gives the files that a rescue has set aside their place again.
+    PutBack,
+    /// Signs that the service continues its predecessor, with the key of the previous administrator.
+    SignSuccession,
+    /// Removes the open recovery from the record. The previous files stay aside from then on.
+    EndRecovery,
 }
 
 /// A step for one replica.
@@ -97,6 +106,8 @@ pub(crate) enum Step {
 pub(crate) enum Action {
     /// Starts its agent, if that has exited.
     Wake,
+    /// Moves its directory from this machine to its place, and erases an earlier one there.
+    Install,
     /// Starts it with its keys and store.
     Start,
     /// Starts a new replica with this number.
@@ -137,6 +148,8 @@ pub(crate) enum PartnerAction {
 pub(crate) enum Outcome {
     Done,
     Copied(Builds),
+    /// The record in this directory names the new agent.
+    Installed(PathBuf),
     /// The successor of an erased replica is stored on the disk of the service instead.
     DiskGivenUp(Disk),
     Rehearsed {
@@ -185,6 +198,10 @@ impl fmt::Display for Step {
             Step::StopAllBut(_) => "stop the replicas",
             Step::Select(_) => "select the program",
             Step::DeletePrograms => "delete unused programs",
+            Step::EraseAttempt => "erase the interrupted attempt",
+            Step::PutBack => "put the previous files back",
+            Step::SignSuccession => "sign the statement of succession",
+            Step::EndRecovery => "finish the recovery",
             Step::AddKey => "send the next key to the agents",
             Step::ReplaceKey => "replace the administrator's key",
         })
@@ -207,6 +224,7 @@ impl Action {
     fn verb(&self) -> &'static str {
         match self {
             Action::Wake => "reach the machine of",
+            Action::Install => "install the store of",
             Action::Start => "start",
             Action::Create => "create a new",
             Action::CheckStart | Action::CheckCreate => "check the program and the place of",

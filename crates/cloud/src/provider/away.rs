@@ -146,7 +146,7 @@ impl Away {
 }
 
 /// What stays of a replica that is given up.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Left {
     pub replica: ReplicaId,
     pub place: PlaceName,

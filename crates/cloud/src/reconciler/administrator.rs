@@ -114,6 +114,9 @@ impl Executor for Administrator<'_> {
             Step::Replica(replica, action) => {
                 let disk = service.disk(*replica);
                 self.act(record, *replica, action).await?;
+                if *action == Action::Install {
+                    return Ok(Outcome::Installed(service.path()));
+                }
                 if let Some(disk) = disk.filter(|_| service.disk(*replica).is_none()) {
                     return Ok(Outcome::DiskGivenUp(disk));
                 }
@@ -205,6 +208,10 @@ impl Executor for Administrator<'_> {
             Step::DeletePrograms => {
                 programs.runs()?.iter().try_for_each(|runs| programs.remove_others(runs))?;
             }
+            Step::EraseAttempt => self.erase_attempt(record).await?,
+            Step::PutBack => service.put_back()?,
+            Step::SignSuccession => service.sign_succession(record)?,
+            Step::EndRecovery => self.end_recovery(record)?,
             Step::AddKey => self.add_key(record).await?,
             Step::ReplaceKey => self.replace_key(record).await?,
         }
@@ -246,6 +253,7 @@ impl<'a> Administrator<'a> {
         let unclear = |error: &dyn ToString| DeployError::unclear(replica, error.to_string());
         match *action {
             Action::Wake => Ok(provider.wake(handle()).await?),
+            Action::Install => self.deliver(record, replica).await,
             Action::Start => self.start(record, replica).await,
             Action::Create => self.create(record, replica).await,
             Action::CheckStart => {

@@ -70,7 +70,7 @@ pub(super) fn drained(old: &Record, blueprint: &Blueprint) -> BTreeSet<PlaceName
 
 /// The record of the stopped service on this `machine`, under the old key. Of the old agents it has only the
 /// `abandoned` ones, unless a new agent takes their name.
-pub(super) fn record(
+pub(crate) fn record(
     old: &Record,
     blueprint: &Blueprint,
     mut abandoned: Vec<Away>,

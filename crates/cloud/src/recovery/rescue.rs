@@ -8,7 +8,8 @@
 //!   else: a new service with the state, and a signed statement of succession (statement)
 //! ```
 //!
-//! Nothing changes before the decision. Afterwards the files of the old service are kept aside.
+//! Nothing changes before the decision. Afterwards the files of the old service are kept aside (successor),
+//! and the planner does the rest. A repeated rescue continues an interrupted one.
 
 pub mod adoption;
 mod execution;
@@ -17,47 +18,44 @@ pub mod judgement;
 mod reading;
 mod results;
 mod same_key;
-pub mod statement;
+mod successor;
 mod upgrade;
 pub mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_node::backup::RestoreError;
-use smr_node::clock;
-use smr_node::files::{self, FileError, Secrecy};
+use smr_node::files::FileError;
 use smr_node::identity::IdentityError;
 use smr_node::replay::Endless;
-use smr_plan::{Application, Blueprint, Durability, ServiceName};
-use smr_replica::initial_state::InitialState;
-use smr_replica::{Genesis, Snapshot};
+use smr_plan::{Blueprint, Durability, ServiceName};
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, ServiceId, Slot};
 
 use self::fetching::Directories;
 use self::judgement::{Judgement, Remains, Size, judge};
 use self::reading::Stores;
-use self::statement::{End, Statement};
-use crate::commands::deploy::{Deployed, deploy};
-use crate::inventory::collection::{check_current, places, running};
+use self::successor::{Start, Successor};
+use crate::commands::deploy::{Deployed, deploy_locked, is_published};
+use crate::inventory::collection::{check_current, places};
 use crate::planner::news::Progress;
+use crate::planner::recovery::Sequel;
 use crate::provider::machine::Location;
-use crate::provider::{Handle, Left, Provider, ProviderError};
-use crate::recovery::placement::{Contradiction, at_places_of, drained, inherited, spots};
-use crate::state::builds::{Builds, Runs};
+use crate::provider::{Left, Provider, ProviderError};
+use crate::reconciler::administrator::Administrator;
+use crate::recovery::placement::{Contradiction, at_places_of};
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::Lock;
 use crate::state::record_store::RecordStore;
-use crate::state::service::{Home, RESCUE_BEFORE, RESCUE_UNFINISHED, ServiceDir, ServiceError, remove_tree};
+use crate::state::recovery::{SUCCESSION_FILE, before};
+use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
+pub use crate::state::statement;
 use crate::words::names;
 
 /// What the administrator decides beforehand.
@@ -71,8 +69,18 @@ pub struct Choices {
     pub to: Option<Blueprint>,
 }
 
+impl Choices {
+    fn request(&self) -> Digest {
+        let arguments = (&self.without, self.log, self.key, self.to.as_ref().map(|to| &to.places));
+        Digest::of_value(
+            "SMRCLOUD-RESCUE-REQUEST-V1",
+            &serde_json::to_string(&arguments).expect("plain data"),
+        )
+    }
+}
+
 /// The slots above the last certified state.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub enum Log {
     #[default]
     Executed,
@@ -84,7 +92,7 @@ pub enum Log {
     GivenUp,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Key {
     /// If enough shares are left.
@@ -94,7 +102,7 @@ pub enum Key {
 }
 
 /// The facts on which a person can decide.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Report {
     pub name: ServiceName,
     pub service: ServiceId,
@@ -117,7 +125,7 @@ pub struct Report {
 }
 
 /// The store of a replica.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Store {
     /// Why the replica cannot return by itself. Empty if it can.
     pub damages: Vec<String>,
@@ -128,7 +136,7 @@ pub struct Store {
     pub decided: Option<Slot>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Outcome {
     /// The last slot with commands that the state includes.
     pub slot: Slot,
@@ -138,14 +146,17 @@ pub struct Outcome {
 /// A report with the state that it describes.
 pub struct Examined {
     pub report: Report,
-    found: Option<Snapshot>,
-    /// The program with which the service continues, unless it is the selected one.
-    upgraded: Option<Builds>,
-    genesis: Genesis,
+    left: Vec<Left>,
     record: Record,
-    directories: Directories,
-    /// The service at the places where it continues.
-    blueprint: Blueprint,
+    /// `None` if no state was found, or the record is that of the successor already.
+    successor: Option<Successor>,
+}
+
+/// The part of an examination that the record keeps while the rescue is open.
+#[derive(Serialize, Deserialize)]
+struct Findings {
+    report: Report,
+    left: Vec<Left>,
 }
 
 /// A service that continues.
@@ -168,17 +179,18 @@ pub struct Rescued {
 /// # Errors
 /// Another command works on the service, or an IO error.
 pub fn undo_unrecorded(service: &ServiceDir) -> Result<(), RescueError> {
-    if service.interrupted_rescue().is_none() {
+    if service.revocable_rescue().is_none() {
         return Ok(());
     }
     let _lock = service.lock()?;
-    match (service.interrupted_rescue(), service.record()?) {
-        (Some(aside), None) => put_back(service, &aside),
-        _ => Ok(()),
+    if service.record()?.is_none() {
+        service.put_back()?;
     }
+    Ok(())
 }
 
-/// Reads what is left of a stopped service, and changes nothing.
+/// Reads what is left of a stopped service, and changes nothing in it. If a rescue with these choices was
+/// interrupted, the result continues that one. An attempt that has no command of a client is undone first.
 ///
 /// # Errors
 /// The service runs, a place is out of reach, or its files cannot be read.
@@ -190,15 +202,15 @@ pub async fn examine(
 ) -> Result<Examined, RescueError> {
     let name = || service.name().clone();
     let _lock = service.lock()?;
-    if let Some(aside) = service.interrupted_rescue() {
-        let half = service.record()?;
-        let runs = if let Some(half) = half { running(provider, &half).await } else { BTreeSet::new() };
-        if !runs.is_empty() {
-            return Err(RescueError::Runs { name: name(), replicas: runs });
-        }
-        put_back(service, &aside)?;
-    }
+    let request = choices.request();
+    let sequel = Administrator::new(service, options, provider).settle_rescue(request).await?;
     let record = service.record()?.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
+    let choices = &match sequel {
+        Sequel::Begin => choices.clone(),
+        Sequel::Continue => return Examined::of_open_rescue(record),
+        // These numbers have named the previous replicas.
+        Sequel::RescueInstalled => Choices { without: BTreeSet::new(), ..choices.clone() },
+    };
     // A dump has no results with which a replay could be compared.
     if record.blueprint.durability == Durability::Memory
         && (!(record.is_dumped && record.stopped) || choices.log == Log::Executed)
@@ -222,6 +234,9 @@ pub async fn examine(
     let mut judgement = judge(Size::of(stores.group()), &stores.remains);
     // If a program gives each replica another state, only a single replay leads to a common one.
     judgement.is_needed |= matches!(choices.log, Log::Accepted | Log::Stalled) || record.is_dumped;
+    // The members of an open rescue may lack the shares of a replica that has not reached its place.
+    judgement.is_needed |=
+        record.open_rescue().is_some() && record.replicas.iter().any(|kept| kept.handle.is_unstarted());
     // A dump has no votes, so a single replica may have known a decision.
     judgement.may_lack_commands |= record.is_dumped && !judgement.lost.is_empty();
     let mut report = Report {
@@ -260,15 +275,11 @@ pub async fn examine(
     }
     let found = state.map(|state| state.snapshot);
     let upgraded = upgraded.or_else(|| execution::newly_released(service, found.as_ref()?, &stores.genesis));
-    Ok(Examined {
-        report,
-        found,
-        upgraded,
-        genesis: stores.genesis,
-        record,
-        directories: stores.directories,
-        blueprint,
-    })
+    let (genesis, directories) = (stores.genesis, stores.directories);
+    let successor =
+        found.map(|state| Successor { request, state, upgraded, genesis, directories, blueprint });
+    let left = successor.iter().flat_map(|successor| successor.left(&record, report.key)).collect();
+    Ok(Examined { report, left, record, successor })
 }
 
 /// Checks that no replica runs. One whose place is out of reach may, unless it counts as `lost`.
@@ -316,6 +327,14 @@ impl Store {
 }
 
 impl Examined {
+    fn of_open_rescue(record: Record) -> Result<Examined, RescueError> {
+        let findings =
+            Findings::deserialize(&record.open_rescue().expect("the planner continues it").findings);
+        let Findings { report, left } =
+            findings.map_err(|error| RescueError::Unreadable { why: error.to_string() })?;
+        Ok(Examined { report, left, record, successor: None })
+    }
+
     /// Checks that a rescue is possible, and that nothing less helps.
     ///
     /// # Errors
@@ -345,168 +364,44 @@ impl Examined {
         interrupted: impl Future<Output = ()>,
     ) -> Result<Rescued, RescueError> {
         self.check()?;
-        // The new configuration begins only with all its members.
-        for spot in spots(&self.blueprint) {
-            provider.check(&spot).await.map_err(RescueError::NoPlace)?;
-            // Under the old key, the new agent replaces the files of the old one.
-            if self.report.key == Key::Kept
-                && self.directories.uncopied.contains(&spot.replica)
-                && let Some(left) = provider
-                    .earlier_files(&spot, self.genesis.administrator)
-                    .await
-                    .map_err(RescueError::NoPlace)?
-            {
-                return Err(RescueError::Uncopied(left));
+        let Examined { report, left, record, successor } = self;
+        let (service, name, key) = (home.service(&report.name), report.name.clone(), report.key);
+        if let Some(successor) = &successor {
+            successor.check_places(key, provider).await?;
+        }
+        let _lock = lock_unchanged(&service, &record)?;
+        let findings = Findings { report, left };
+        let Start { blueprint, options, recovery } = match successor {
+            Some(successor) => successor
+                .store(&service, record, &findings, options)
+                .map_err(|error| undone(&service, error))?,
+            None => Start::of(record, options),
+        };
+        let aside = service.rescue_dir(recovery.rescue.as_ref().expect("it is a rescue").number);
+        let deploying = deploy_locked(
+            service.clone(),
+            &blueprint,
+            &options,
+            Some(recovery),
+            provider,
+            on_progress,
+            interrupted,
+        );
+        let deployed = Box::pin(deploying).await.map_err(|error| match error {
+            DeployError::RecoveryOpen(_) => error.into(),
+            _ if is_published(&service) => {
+                RescueError::Begun { name, why: Box::new(error), aside: before(&aside) }
             }
-        }
-        let (service, left) = (home.service(&self.report.name), self.left());
-        let aside = service.next_rescue()?;
-        let json = serde_json::to_vec_pretty(&self.report).expect("plain data with text keys");
-        files::write_atomically(&aside.join("report.json"), &json, Secrecy::Public)?;
-        let key = self.report.key;
-        let old = self.directories.unreached.iter().chain(&self.record.abandoned);
-        let abandoned = inherited(old, &self.blueprint, self.genesis.administrator);
-        let drained = drained(&self.record, &self.blueprint);
-        let continued = match key {
-            Key::Kept => self.under_old_key(home, provider, options, on_progress, interrupted, &aside).await,
-            Key::New => self.under_new_key(home, provider, options, on_progress, interrupted, &aside).await,
-        };
-        let (deployed, statement) = match continued {
-            Ok(continued) => continued,
-            // The new members may have answered clients, and the old files would lead to other answers.
-            Err(error @ (RescueError::Begun { .. } | RescueError::Unstated { .. })) => return Err(error),
-            Err(error) => {
-                put_back(&service, &aside)?;
-                return Err(error);
-            }
-        };
-        if key == Key::New {
-            let noted = service.lock_between_repairs().await.and_then(|_lock| match service.record()? {
-                Some(record) => service.keep(&Record { abandoned, drained, ..record }),
-                None => Ok(()),
-            });
-            noted.map_err(|why| RescueError::Begun {
-                name: service.name().clone(),
-                why: Box::new(why.into()),
-                aside: before(&aside),
-            })?;
-        }
-        Ok(Rescued { deployed, key, aside, statement, left })
+            _ => undone(&service, error.into()),
+        })?;
+        let statement = Some(deployed.dir.join(SUCCESSION_FILE)).filter(|path| path.exists());
+        Ok(Rescued { deployed, key, aside, statement, left: findings.left })
     }
+}
 
-    /// What stays of the old replicas. Under the old key, a replica replaces its own files.
-    fn left(&self) -> Vec<Left> {
-        let left = |handle: &Handle| {
-            let Handle::Agent(away) = handle else { return None };
-            let place = self.blueprint.place_of(away.replica.index());
-            let is_same = !away.is_interim && place.is_some_and(|place| place.kind == away.place.kind);
-            (self.report.key == Key::New || !is_same).then(|| away.left(self.genesis.administrator))
-        };
-        self.record.handles().iter().chain(self.record.partner()).filter_map(left).collect()
-    }
-
-    async fn under_old_key(
-        self,
-        home: &Home,
-        provider: &dyn Provider,
-        options: &DeployOptions,
-        on_progress: impl FnMut(Progress),
-        interrupted: impl Future<Output = ()>,
-        aside: &Path,
-    ) -> Result<(Deployed, Option<PathBuf>), RescueError> {
-        let Examined { found, upgraded, genesis, record, directories, blueprint, .. } = self;
-        let (service, state) = (home.service(&record.blueprint.name), found.expect("it was checked"));
-        let draft = Draft(aside.join("new"));
-        let new = Home::at(draft.0.clone()).service(service.name());
-        {
-            let _lock = lock_unchanged(&service, &record)?;
-            same_key::create(
-                &new,
-                (&service, &directories),
-                (&record, &blueprint),
-                &genesis,
-                &state,
-                upgraded.as_ref(),
-            )?;
-            upgraded.map_or(Ok(()), |builds| Programs::of(&new).run(&Runs::only(builds)))?;
-            directories.keep_in(aside)?;
-            exchange(&new.path(), &service.path(), &before(aside))?;
-        }
-        drop((state, draft));
-        let options = DeployOptions { keeps_program: true, ..options.clone() };
-        let deployed = deploy(home, &blueprint, &options, provider, on_progress, interrupted).await;
-        let begun = |why| RescueError::Begun {
-            name: service.name().clone(),
-            why: Box::new(why),
-            aside: before(aside),
-        };
-        Ok((deployed.map_err(begun)?, None))
-    }
-
-    async fn under_new_key(
-        self,
-        home: &Home,
-        provider: &dyn Provider,
-        options: &DeployOptions,
-        on_progress: impl FnMut(Progress),
-        interrupted: impl Future<Output = ()>,
-        aside: &Path,
-    ) -> Result<(Deployed, Option<PathBuf>), RescueError> {
-        let Examined { report, found, upgraded, genesis, record, mut blueprint, .. } = self;
-        let service = home.service(&report.name);
-        let state = found.expect("it was checked");
-        let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
-        let (system, application) = state.read(&genesis).map_err(|error| unreadable(&error))?;
-        service.settle_administrator(&system.configurations.current().administrator)?;
-        let application =
-            super::after_loss(&blueprint.application, &application).map_err(|error| unreadable(&error))?;
-        let initial = InitialState::of_checkpoint(&application).map_err(|error| unreadable(&error))?;
-        drop((state, application));
-        let (administrator, _) = service.signer(&record)?;
-        {
-            let _lock = lock_unchanged(&service, &record)?;
-            let before = before(aside);
-            files::write_atomically(&unfinished(aside), b"", Secrecy::Public)?;
-            fs::rename(service.path(), &before).map_err(|error| FileError::io(&before, error))?;
-        }
-        let mut options = DeployOptions { initial: Some(initial), ..options.clone() };
-        // The description may be gone, and its paths were relative to it.
-        if !matches!(blueprint.application, Application::Builtin(_)) {
-            let old = Programs::at(before(aside).join(crate::state::programs::DIR));
-            let runs = old.runs()?.ok_or_else(|| DeployError::NoProgram { name: report.name.clone() })?;
-            let builds = upgraded
-                .unwrap_or(runs.program)
-                .all()
-                .map(|build| old.file(build))
-                .collect::<Result<Vec<_>, _>>()?;
-            if blueprint.application.is_separate() {
-                (options.packs, options.application) = (builds, Some(genesis.application.clone()));
-            } else {
-                let builds: Vec<String> = builds.iter().map(|path| path.display().to_string()).collect();
-                blueprint.application = Application::Program(builds[0].clone());
-                blueprint.programs = if builds.len() > 1 { builds } else { Vec::new() };
-            }
-        }
-        let deployed = deploy(home, &blueprint, &options, provider, on_progress, interrupted).await?;
-        service.finish_rescue()?;
-        if administrator.public() != genesis.administrator {
-            // Clients know only the first key of the administrator.
-            return Ok((deployed, None));
-        }
-        let known = record.descriptor.as_ref().expect("a service that began has one");
-        let reason = report.new_key_because.unwrap_or_else(|| "the administrator chose a new key".to_owned());
-        let slot = report.result.map(|result| result.slot).unwrap_or_default();
-        let end = End { slot, reason, made: clock() };
-        let statement = Statement::sign(&administrator, &genesis, known, &deployed.descriptor, end);
-        let json = serde_json::to_vec_pretty(&statement).expect("plain data");
-        // Beside the descriptor, because clients need both.
-        let path = deployed.dir.join("succession.json");
-        for path in [&path, &aside.join("succession.json")] {
-            let written = files::write_atomically(path, &json, Secrecy::Public);
-            written.map_err(|why| RescueError::Unstated { name: service.name().clone(), why })?;
-        }
-        Ok((deployed, Some(path)))
-    }
+/// Puts the previous files back after an `error`, unless clients may have got answers that these lack.
+fn undone(service: &ServiceDir, error: RescueError) -> RescueError {
+    if is_published(service) { error } else { service.put_back().map_or_else(Into::into, |()| error) }
 }
 
 /// Locks the service if no other command has started or changed it since it was examined.
@@ -516,47 +411,6 @@ fn lock_unchanged(service: &ServiceDir, examined: &Record) -> Result<Lock, Rescu
         Some(record) if record == *examined => Ok(lock),
         _ => Err(RescueError::Changed { name: service.name().clone() }),
     }
-}
-
-/// The files of the old service.
-fn before(aside: &Path) -> PathBuf {
-    aside.join(RESCUE_BEFORE)
-}
-
-/// A file that exists while a new service is made in the place of the old one.
-fn unfinished(aside: &Path) -> PathBuf {
-    aside.join(RESCUE_UNFINISHED)
-}
-
-/// Puts the files at `new` in the place of those `here`, which move to `aside`.
-fn exchange(new: &Path, here: &Path, aside: &Path) -> Result<(), FileError> {
-    let rename = |from: &Path, to: &Path| fs::rename(from, to).map_err(|error| FileError::io(to, error));
-    // Not all file systems can do this, but then no moment is without a service.
-    let swap = || renameat_with(CWD, new, CWD, here, RenameFlags::EXCHANGE);
-    if swap().is_ok() {
-        // On an error, the old files must not stay where drafts are deleted.
-        return rename(new, aside).inspect_err(|_| {
-            let _ = swap();
-        });
-    }
-    rename(here, aside)?;
-    rename(new, here)
-}
-
-/// Gives the old service its place again, and keeps the files of the failed one.
-fn put_back(service: &ServiceDir, aside: &Path) -> Result<(), RescueError> {
-    let (here, before) = (service.path(), before(aside));
-    if !before.exists() {
-        return Ok(());
-    }
-    let io = |error: io::Error| FileError::io(&here, error);
-    if here.exists() {
-        fs::rename(&here, aside.join("failed")).map_err(io)?;
-    }
-    fs::rename(&before, &here).map_err(io)?;
-    // The rescue with a new key wrote it.
-    let _ = fs::remove_file(unfinished(aside));
-    Ok(())
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -600,8 +454,6 @@ pub enum RescueError {
          in {aside}; never start them again"
     )]
     Begun { name: ServiceName, why: Box<DeployError>, aside: PathBuf },
-    #[error("{name} is up under a new key, but the signed statement about it could not be written: {why}")]
-    Unstated { name: ServiceName, why: FileError },
     #[error(
         "another command has changed {name} since its stores were read, so nothing was changed here: type this again"
     )]

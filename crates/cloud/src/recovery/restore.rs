@@ -5,14 +5,14 @@
 //!   without keys:  a new service, whose genesis names the state (see `DeployOptions::initial`)
 //! ```
 //!
-//! In both cases [`crate::deploy()`] then brings the replicas to their places, and starts them.
+//! In both cases [`crate::deploy()`] then brings the replicas to their places, and starts them. A repeated
+//! restore continues an interrupted one.
 
 mod original;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::path::PathBuf;
 
+use smr_crypto::Digest;
 use smr_node::backup::{RestoreError, Restored};
 use smr_node::clock;
 use smr_node::files::{self, FileError, Secrecy};
@@ -23,8 +23,10 @@ use smr_replica::restore::after_unused_slots;
 use smr_wire::ReplicaId;
 
 use crate::inventory::collection::running;
-use crate::pack::{PackError, Scratch};
+use crate::pack::PackError;
+use crate::planner::recovery::Sequel;
 use crate::provider::{Left, Provider, ProviderError};
+use crate::reconciler::administrator::Administrator;
 use crate::reconciler::described::Described;
 use crate::recovery::backup::after;
 use crate::recovery::backup::keys::{KeyError, Keys};
@@ -34,7 +36,9 @@ use crate::state::builds::Runs;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
+use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
+use crate::state::recovery::OpenRecovery;
 use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
@@ -42,12 +46,15 @@ pub use crate::recovery::backup::file::{Backup, BadBackup};
 pub use crate::recovery::backup::program::Build;
 pub use crate::recovery::placement::{Contradiction, at_places_of};
 
-/// Checks that the name is free.
+/// Checks that the name is free, or belongs to a restore that has not finished.
 ///
 /// # Errors
 /// [`Unrestored::Taken`].
 pub fn check_name(home: &Home, name: &ServiceName) -> Result<(), Unrestored> {
-    if home.service(name).exists() { Err(Unrestored::Taken { name: name.clone() }) } else { Ok(()) }
+    match home.service(name).record() {
+        Ok(record) if record.as_ref().is_none_or(Record::is_being_restored) => Ok(()),
+        _ => Err(Unrestored::Taken { name: name.clone() }),
+    }
 }
 
 /// What `deploy` has to make of the backup, for a service with this name. It runs on this machine,
@@ -85,7 +92,7 @@ pub fn with_program(
 }
 
 /// Creates the files of the old service under the name in `blueprint`, as if it was stopped with the state
-/// of the backup; see [`smr_replica::restore`].
+/// of the backup; see [`smr_replica::restore`]. The files of an interrupted call with these arguments stay.
 ///
 /// # Errors
 /// The service still runs, a place is out of reach, the passphrase is wrong, or an IO error. Nothing is left
@@ -101,11 +108,24 @@ pub async fn restore(
     let service = home.service(&blueprint.name);
     let _lock = service.lock()?;
     check_name(home, &blueprint.name)?;
-    refuse_a_second(home, backup, provider).await?;
-    if let Some(address) = original::find(backup.record(), &blueprint.places).await {
+    let request = request(backup, blueprint, options);
+    let sequel =
+        Administrator::new(&service, options, provider).settle_restore(request).await.map_err(Box::new)?;
+    let earlier = service.record()?;
+    if sequel == Sequel::Begin && earlier.is_some() {
+        return Err(Box::new(DeployError::HalfRestored { name: blueprint.name.clone() }).into());
+    }
+    refuse_a_second(home, &blueprint.name, backup, provider).await?;
+    // The replicas of the earlier attempt would answer, too.
+    let runs =
+        if let Some(earlier) = &earlier { !running(provider, earlier).await.is_empty() } else { false };
+    if !runs && let Some(address) = original::find(backup.record(), &blueprint.places).await {
         return Err(Unrestored::RunsElsewhere { address });
     }
     let keys = backup.keys.as_ref().ok_or(Unrestored::NoKeys)?.open(passphrase)?;
+    if earlier.is_some() {
+        return Ok(());
+    }
     for spot in placement::spots(blueprint) {
         // The new agent would take their place, and they may have later commands than the backup.
         if let Some(left) = provider.earlier_files(&spot, backup.genesis.administrator).await? {
@@ -113,24 +133,35 @@ pub async fn restore(
         }
     }
     let described = Described::of(&service, blueprint, options).await?;
-    // On the disk of the service, under a name that no service can have.
-    let services = home.path().join("services");
-    let scratch = Scratch::create(services.join(format!(".{}", blueprint.name)))?;
-    let draft = Home::at(PathBuf::from(scratch.path())).service(&blueprint.name);
-    create(&draft, backup, blueprint, &described, &keys).await?;
+    let draft = service.draft()?;
+    create(&draft.files, backup, blueprint, &described, &keys).await?;
     let (old, first) = (backup.record(), backup.genesis.administrator);
     let agents = old.replicas.iter().filter_map(|kept| kept.handle.agent()).chain(&old.abandoned);
     let agents = placement::inherited(agents, blueprint, first);
-    draft.keep(&placement::record(old, blueprint, agents, first, &service.machine()))?;
+    let record = placement::record(old, blueprint, agents, first, &service.machine());
+    draft
+        .files
+        .keep(&Record { recovery: Some(Box::new(OpenRecovery { request, rescue: None })), ..record })?;
     // The caller may have been interrupted meanwhile.
     tokio::task::yield_now().await;
-    let moved = fs::rename(draft.path(), service.path()).and_then(|()| File::open(&services)?.sync_all());
-    Ok(moved.map_err(|error| FileError::io(&service.path(), error))?)
+    Ok(service.commit(&draft)?)
+}
+
+/// Names the backup, the places and the program.
+fn request(backup: &Backup, blueprint: &Blueprint, options: &DeployOptions) -> Digest {
+    let packs = Vec::from_iter(options.packs.iter().map(|pack| digest(pack).ok()));
+    let arguments = (&backup.contents, &blueprint.places, &blueprint.application, packs);
+    Digest::of_value("SMRCLOUD-RESTORE-REQUEST-V1", &serde_json::to_string(&arguments).expect("plain data"))
 }
 
 /// Two services under one key would give different answers, and clients could not distinguish them.
-async fn refuse_a_second(home: &Home, backup: &Backup, provider: &dyn Provider) -> Result<(), Unrestored> {
-    for name in home.services()? {
+async fn refuse_a_second(
+    home: &Home,
+    own: &ServiceName,
+    backup: &Backup,
+    provider: &dyn Provider,
+) -> Result<(), Unrestored> {
+    for name in home.services()?.into_iter().filter(|name| name != own) {
         // Another service that is damaged is no reason to restore nothing.
         let Ok(Some(record)) = home.service(&name).record() else { continue };
         if record.service == backup.record().service && !running(provider, &record).await.is_empty() {

@@ -1,6 +1,7 @@
 //! Performs the steps of a planner on the model, and checks its rules on the way.
 
 use std::cell::{Cell, RefCell, RefMut};
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -61,6 +62,16 @@ impl Model {
         world
     }
 
+    fn is_killed_before(&self, step: impl Display) -> bool {
+        self.world().kills.as_mut().is_some_and(|kills| kills.reach(step.to_string()))
+    }
+
+    /// The process may be killed here.
+    pub(super) async fn before(&self, step: impl Display) {
+        self.is_killed_before(step);
+        yield_turn().await;
+    }
+
     pub(super) fn trace(&self, text: impl FnOnce() -> String) {
         let world = self.world();
         if world.is_traced {
@@ -84,7 +95,8 @@ async fn yield_turn() {
 
 impl RecordStore for Model {
     fn record(&self) -> Result<Option<Record>, ServiceError> {
-        Ok(Some(self.world().record.clone()))
+        let world = self.world();
+        Ok((!world.recovery.is_vacant).then(|| world.record.clone()))
     }
 
     fn keep(&self, record: &Record) -> Result<(), ServiceError> {
@@ -145,6 +157,9 @@ impl Executor for Model {
             inventory.replicas.push(health);
             inventory.machines.push(seen);
         }
+        if record.descriptor.is_none() && inventory.replicas.iter().all(ReplicaHealth::serves) {
+            inventory.statements = record.replica_ids().map(|replica| world.statement(replica)).collect();
+        }
         inventory.partner = world.look_at_partner(record, detail);
         inventory.deposits = world.deposits(record);
         inventory.behind = inventory.find_behind(record, world.last_order.as_deref());
@@ -156,8 +171,14 @@ impl Executor for Model {
     }
 
     async fn perform(&mut self, step: &Step, record: &mut Record) -> Result<Outcome, DeployError> {
-        if !std::mem::replace(&mut self.is_guarded, matches!(step, Step::Deposit { needed: 1.., .. })) {
+        let is_guarded =
+            std::mem::replace(&mut self.is_guarded, matches!(step, Step::Deposit { needed: 1.., .. }));
+        if self.is_killed_before(step) || !is_guarded {
             yield_turn().await;
+        }
+        if let Step::Replica(replica, Action::Install) = step {
+            self.world().clear_place(*replica);
+            self.before(format!("the second half of: {step}")).await;
         }
         let is_informed = self.faults.get() == self.world().faults;
         let outcome = self.world().perform(step, record, is_informed);
@@ -233,6 +254,10 @@ impl World {
         match step {
             Step::Deposit { deposit, needed } => self.deposit(deposit, *needed)?,
             Step::Replica(replica, _) if !self.is_known(*replica, record) => return Err(out_of_reach()),
+            Step::Replica(replica, Action::Install) => {
+                self.act(*replica, &Action::Install, record, is_informed)?;
+                return Ok(Outcome::Installed("kv".into()));
+            }
             Step::Replica(replica, action) => self.act(*replica, action, record, is_informed)?,
             Step::Partner(replica, action) => self.act_on_partner(*replica, action, record, is_informed)?,
             Step::Send { order, to, .. } => {
@@ -328,7 +353,18 @@ impl World {
                 self.runs = runs.clone();
             }
             Step::DeleteReplaced | Step::DeletePrograms | Step::RefuseCopy(_) => {}
-            Step::Begin(_) | Step::EraseAbandoned(_) | Step::AddKey | Step::ReplaceKey => {
+            Step::Begin(genesis) => self.begin(genesis, record)?,
+            Step::EraseAttempt => self.erase_attempt(),
+            Step::PutBack => {
+                self.put_back();
+                record.clone_from(&self.record);
+            }
+            Step::SignSuccession => self.recovery.is_signed = record.descriptor.is_some(),
+            Step::EndRecovery => {
+                self.recovery.is_revocable = false;
+                record.end_recovery();
+            }
+            Step::EraseAbandoned(_) | Step::AddKey | Step::ReplaceKey => {
                 unreachable!("no command of a run leads to this")
             }
         }
@@ -345,7 +381,9 @@ impl World {
         let (index, is_broken) = (replica.index(), self.broken_places.contains(&replica));
         let is_cut_off = self.machines.get(index).is_some_and(|machine| machine.is_cut_off);
         match action {
-            Action::CheckStart | Action::CheckCreate | Action::Start | Action::Create if is_broken => {
+            Action::CheckStart | Action::CheckCreate | Action::Install | Action::Start | Action::Create
+                if is_broken =>
+            {
                 return Err(out_of_reach());
             }
             Action::CheckStart | Action::CheckCreate => {}
@@ -374,6 +412,9 @@ impl World {
             }
             Action::Create => {
                 let handle = self.create(replica);
+                if record.service.is_none() {
+                    self.make_keys(replica);
+                }
                 record.place(replica);
                 self.listen(replica, &record.blueprint);
                 assert!(!is_informed || self.can_all_meet(replica, record), "{UNREACHABLE}");
@@ -385,6 +426,7 @@ impl World {
                 return Err(out_of_reach());
             }
             Action::Start if !is_informed && self.has_agents && self.machines[index].runs => {}
+            Action::Install => record.replicas[index].handle = self.machines[index].process(),
             Action::Deliver => self.deliver(index),
             Action::Start => {
                 if self.runs.is_changing() {

@@ -54,7 +54,9 @@ impl World {
     /// The agents that answer a record, each with the deposit that it shows. A liar shows none.
     fn agents(&self, record: &Record) -> impl Iterator<Item = (ReplicaId, Option<Arc<Deposit>>)> {
         record.replica_ids().zip(&self.machines).filter_map(move |(replica, machine)| {
-            let answers = self.has_agents && machine.has_directory && !machine.is_cut_off;
+            let keeps =
+                self.has_agents && record.descriptor.is_some() && !World::is_uninstalled(replica, record);
+            let answers = keeps && machine.has_directory && !machine.is_cut_off;
             let hides = self.lie.is_some() && self.liars.contains(&replica);
             (answers && self.is_known(replica, record))
                 .then(|| (replica, machine.deposit.clone().filter(|_| !hides)))
@@ -82,6 +84,12 @@ impl World {
         if is_behind || stored < needed { Err(refused) } else { Ok(()) }
     }
 
+    pub(super) fn add_home(&mut self, record: Record, runs: Runs, last_order: Option<Box<Reconfiguration>>) {
+        self.homes.push(Some(Home { record, runs, last_order, lock: Arc::default() }));
+        self.enter(self.newest());
+        self.faults += 1;
+    }
+
     /// A new machine adopts the service, if enough agents answer. The earlier ones continue to run.
     pub(super) fn adopt(&mut self) -> bool {
         let agents = self.deposits(&self.record);
@@ -97,9 +105,7 @@ impl World {
             return false;
         }
         let Deposit { record, runs, last_order, .. } = next.clone();
-        self.homes.push(Some(Home { record, runs: runs.unwrap(), last_order, lock: Arc::default() }));
-        self.enter(self.newest());
-        self.faults += 1;
+        self.add_home(record, runs.unwrap(), last_order);
         self.deposit(&Arc::new(next), needed).expect("it has the latest revision");
         true
     }

@@ -19,13 +19,17 @@ use smr_replica::{
 };
 use smr_wire::{ConfigurationNumber, Descriptor, Epoch, ReplicaId, Slot};
 
+use super::beginnings::{self, Beginning, Kills};
 use super::faults::{Lie, Random};
 use super::homes::Home;
+use super::leaders::Ledger;
+use super::recovery::Recovery;
 use super::staging::{self, Staging};
 use crate::inventory::diagnosis::tests::up;
 use crate::inventory::links::tests::unlink;
 use crate::planner::drain::tests::at_places;
 use crate::provider::Handle;
+use crate::recovery::rescue::Key;
 use crate::state::blueprint::{counts_on_cores, proofs};
 use crate::state::builds::{Builds, Program, Runs};
 use crate::state::deposit::Deposit;
@@ -62,7 +66,7 @@ pub(super) struct World {
     pub(super) broken_places: BTreeSet<ReplicaId>,
     pub(super) log: Log,
     /// The members of the genesis, which a replica without a state reports.
-    first: Voters,
+    pub(super) first: Voters,
     /// Orders that replicas have received, and may still propose.
     pub(super) proposals: Vec<Proposal>,
     /// The groups that the administrator may ask for. The service begins with the first one.
@@ -73,6 +77,47 @@ pub(super) struct World {
     /// The cores that the restart certificate of each configuration names.
     pub(super) restarts: BTreeMap<ConfigurationNumber, Vec<PublicKey>>,
     pub(super) described: Builds,
+    /// `None` once the service has begun.
+    pub(super) kills: Option<Kills>,
+    pub(super) recovery: Recovery,
+    pub(super) is_offer: bool,
+    pub(super) ledger: Option<Ledger>,
+}
+
+/// The features of a run.
+struct Kind {
+    stages: bool,
+    has_places: bool,
+    has_agents: bool,
+    cuts_links: bool,
+    is_offer: bool,
+}
+
+impl Kind {
+    /// Each range of seeds has its subject, and the last one combines them all.
+    fn of(seed: u64, random: &mut Random) -> Kind {
+        let is_even = seed.is_multiple_of(2);
+        if seed >= beginnings::FIRST_SEED {
+            let [stages, has_places, has_agents, cuts_links, is_offer] =
+                [4, 2, 2, 4, 2].map(|odds| random.below(odds) == 0);
+            // An offer runs its services at places, and restores them under a new key.
+            let is_offer = is_offer && is_even && Beginning::of(seed) != Beginning::Restore(Key::Kept);
+            return Kind {
+                stages,
+                has_places: has_places || is_offer,
+                has_agents: has_agents || is_offer,
+                cuts_links,
+                is_offer,
+            };
+        }
+        Kind {
+            stages: seed >= staging::FIRST_SEED,
+            has_places: (super::FIRST_SEED_WITH_PLACES..staging::FIRST_SEED).contains(&seed),
+            has_agents: (FIRST_WITH_AGENTS..super::FIRST_SEED_WITH_PLACES).contains(&seed) && is_even,
+            cuts_links: seed % 1000 >= LINK_SEEDS_FROM,
+            is_offer: false,
+        }
+    }
 }
 
 /// The replicated state that concerns the administrator.
@@ -80,7 +125,7 @@ pub(super) struct World {
 pub(super) struct Log {
     pub(super) configuration: ConfigurationNumber,
     pub(super) voters: Voters,
-    incarnations: Vec<PublicKey>,
+    pub(super) incarnations: Vec<PublicKey>,
     epoch: Epoch,
     pub(super) version: Version,
     pub(super) agreed: AgreedSettings,
@@ -119,6 +164,8 @@ pub(super) struct Machine {
     pub(super) pairing: Option<smr_replica::Pairing>,
     /// Whether it has copied the state and the share of its leaver.
     pub(super) has_inherited: bool,
+    /// The commands of clients in its store. They are counted until the service has begun.
+    pub(super) commands: u32,
 }
 
 /// The groups between which a run changes, and how many machines lie in it.
@@ -147,8 +194,7 @@ impl World {
     pub(super) fn new(seed: u64, is_traced: bool) -> World {
         let mut random = Random(seed);
         let (groups, liars) = &GROUPS[random.below(GROUPS.len())];
-        let stages = seed >= staging::FIRST_SEED;
-        let has_places = seed >= super::FIRST_SEED_WITH_PLACES && !stages;
+        let Kind { stages, has_places, has_agents, cuts_links, is_offer } = Kind::of(seed, &mut random);
         let blueprint =
             &at_places(groups[0].clone(), if has_places && seed.is_multiple_of(2) { PLACES } else { "" });
         let builds = builds(1);
@@ -193,10 +239,10 @@ impl World {
             faults: 0,
             is_calm: false,
             has_places,
-            has_agents: seed >= FIRST_WITH_AGENTS && seed.is_multiple_of(2) && !has_places && !stages,
+            has_agents,
             homes: vec![None],
             home: 0,
-            cuts_links: seed % 1000 >= LINK_SEEDS_FROM,
+            cuts_links,
             record: Record {
                 service: Some(genesis.service()),
                 descriptor: Some(descriptor),
@@ -228,6 +274,10 @@ impl World {
             lie: None,
             restarts: BTreeMap::new(),
             described: builds,
+            kills: None,
+            recovery: Recovery::default(),
+            is_offer,
+            ledger: None,
             random,
         };
         for replica in (0..blueprint.replicas).map(ReplicaId) {
@@ -270,6 +320,7 @@ impl World {
             deposit: None,
             pairing: None,
             has_inherited: false,
+            commands: 0,
         };
         self.machines.resize(self.machines.len().max(replica.index() + 1), machine.clone());
         self.machines[replica.index()] = machine;
@@ -340,6 +391,9 @@ impl World {
                     machine.known = Some(self.log.clone());
                 }
             }
+        }
+        if self.is_offer && self.random.below(4) == 0 {
+            self.store_in_ledger();
         }
         self.tick_handover();
         self.tick_staging();

@@ -31,9 +31,21 @@ pub enum DeployError {
     Interrupted,
     #[error(
         "a rescue of {name} was interrupted, and all its data are in {aside}. `smrcloud rescue {name}` with the \
-         same flags puts them back and continues"
+         same flags continues it"
     )]
     HalfRescued { name: ServiceName, aside: PathBuf },
+    #[error(
+        "another restore of {name} was interrupted, and may have answered clients. `smrcloud up {name} --detach` \
+         finishes it, and `smrcloud down {name} --erase` removes it"
+    )]
+    HalfRestored { name: ServiceName },
+    #[error(
+        "an interrupted attempt has left replica {replica} of {name} on a machine that is out of reach. Repeat the \
+         command when it is back, or after `smrcloud down {name} --erase --abandon`, which removes only that attempt"
+    )]
+    AttemptAway { name: ServiceName, replica: usize },
+    #[error("the service is up, but its last files could not be written: {0}. Repeat the command")]
+    RecoveryOpen(Box<DeployError>),
     #[error(
         "the service `{name}` is running already ({alive} of {of} replicas); look at it with `smrcloud status \
          {name}`, or take it down with `smrcloud down {name}`"

@@ -15,6 +15,7 @@ use crate::provider::{Away, Handle};
 use crate::state::blueprint::needed_core;
 use crate::state::change::{Change, Rejuvenation};
 use crate::state::handover::Handover;
+use crate::state::recovery::OpenRecovery;
 use crate::state::refusal::Refusal;
 use crate::state::revision::Revision;
 
@@ -74,6 +75,8 @@ pub struct Record {
     /// Whether it began with the state of a backup or a rescue, under a new key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_initial_state: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) recovery: Option<Box<OpenRecovery>>,
     /// The variables that the service was deployed with. An empty one was unset.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment: BTreeMap<String, String>,
@@ -180,6 +183,7 @@ impl Record {
             rejuvenation: None,
             has_other_checkpoints: false,
             has_initial_state: false,
+            recovery: None,
             environment: BTreeMap::new(),
             is_supervised: false,
             stopped: false,

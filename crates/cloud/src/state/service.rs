@@ -44,12 +44,6 @@ use crate::state::record::Record;
 use crate::state::revision::{Behind, Revision};
 use crate::state::{mounts, privacy, programs};
 
-/// In the directory of a rescue: the files of the old service.
-pub(crate) const RESCUE_BEFORE: &str = "before";
-
-/// In the directory of a rescue: a file that exists while a new service replaces the old one.
-pub(crate) const RESCUE_UNFINISHED: &str = "unfinished";
-
 const LATER_FILE: &str = "behind.json";
 const LATER_BYTES_MAX: usize = 1 << 16;
 
@@ -330,41 +324,6 @@ impl ServiceDir {
 
     fn aside(&self) -> PathBuf {
         self.path().join("replaced")
-    }
-
-    /// The directory with earlier states of this service, which rescues have kept.
-    pub fn rescued(&self) -> PathBuf {
-        self.home.join("rescued").join(self.name.as_str())
-    }
-
-    /// The files of a rescue that was interrupted before the new service was up.
-    #[must_use]
-    pub fn interrupted_rescue(&self) -> Option<PathBuf> {
-        let mut all = entries(&self.rescued()).ok()?.into_iter();
-        all.find(|aside| aside.join(RESCUE_UNFINISHED).exists() && aside.join(RESCUE_BEFORE).exists())
-    }
-
-    /// Notes that the service of a rescue has begun. The previous files then stay aside for good.
-    pub(crate) fn finish_rescue(&self) -> Result<(), FileError> {
-        let Some(marker) = self.interrupted_rescue().map(|aside| aside.join(RESCUE_UNFINISHED)) else {
-            return Ok(());
-        };
-        fs::remove_file(&marker).map_err(|error| FileError::io(&marker, error))
-    }
-
-    /// Whether `record` is that of an unfinished rescue. It means nothing without the files of that rescue.
-    pub fn is_being_rescued(&self, record: &Record) -> bool {
-        let is_begun =
-            record.descriptor.is_some() && !record.replicas.iter().any(|it| it.handle.is_unstarted());
-        !is_begun && self.interrupted_rescue().is_some()
-    }
-
-    /// Creates the directory for the files that the next rescue keeps.
-    pub(crate) fn next_rescue(&self) -> Result<PathBuf, FileError> {
-        let path = (1..).map(|number: u32| self.rescued().join(number.to_string()));
-        let path = path.into_iter().find(|path| !path.exists()).expect("there are enough numbers");
-        files::private_dir(&path)?;
-        Ok(path)
     }
 
     /// Moves the files of a failed service to a directory for inspection, and returns that. Replaces the

@@ -151,7 +151,9 @@ impl Rescue {
         let kept = rescued.aside.join("report.txt");
         // The report was printed, too, so a full disk does not matter here.
         let _ = write_atomically(&kept, rescue_words::report(&report).as_bytes(), Secrecy::Public);
-        supervise::start(&service, home.path(), &options.tpm)?;
+        if !supervise::runs(&service)? {
+            supervise::start(&service, home.path(), &options.tpm)?;
+        }
         let done = Done { report: &report, rescued: &rescued };
         let written = output.result(&done, |done| rescue_words::done(done.rescued));
         written.and(log.finish()).map_err(|lost| lost.but(format!("{} is up", report.name)))?;

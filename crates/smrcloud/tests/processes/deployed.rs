@@ -177,6 +177,21 @@ impl Deployed {
         command
     }
 
+    /// Runs a command, and ends it with `kill -9` as soon as the record of its restore or rescue `is_reached`.
+    pub(crate) fn kill_recovery(&self, arguments: &[&str], is_reached: impl Fn(&serde_json::Value) -> bool) {
+        let open = || {
+            let bytes = std::fs::read(self.home.path().join("services/kv/service.json")).ok()?;
+            serde_json::from_slice::<serde_json::Value>(&bytes).ok().filter(|it| it["recovery"].is_object())
+        };
+        let mut command = self.command(arguments).stdout(Stdio::null()).spawn().expect("the program runs");
+        while !open().is_some_and(|record| is_reached(&record)) {
+            assert_eq!(command.try_wait().expect("a child"), None, "{arguments:?} has exited");
+            std::thread::yield_now();
+        }
+        command.kill().and_then(|()| command.wait()).expect("an own process");
+        assert!(open().is_some(), "{arguments:?} has finished before the kill");
+    }
+
     fn json(&self, arguments: &[&str]) -> serde_json::Value {
         serde_json::from_slice(&self.run(arguments).stdout).expect("JSON")
     }

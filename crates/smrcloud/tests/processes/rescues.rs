@@ -188,6 +188,35 @@ async fn a_service_that_lost_three_of_four_replicas_continues_under_a_new_key_wi
     assert!(PathBuf::from(aside).join("before/replicas/2/store").exists(), "nothing is deleted");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_killed_rescue_is_finished_by_the_same_command_under_either_key() {
+    let deployed = Deployed::up(PBFT.on_disk());
+    succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
+    succeeds(&deployed, &["down", "kv"]);
+    let (key, rescued) = (deployed.descriptor().service_key, deployed.home.path().join("rescued/kv"));
+
+    let rescue = ["rescue", "kv", "--yes", "--without", "0", "2"];
+    deployed.kill_recovery(&rescue, |_| true);
+    deployed.kill_recovery(&rescue, |record| record["replicas"][3]["restarts"] == 1);
+    assert!(succeeds(&deployed, &rescue).contains("has lost 2 of 4"));
+    assert_eq!(deployed.descriptor().service_key, key);
+    assert!(rescued.join("1/before/replicas/1/store").exists() && !rescued.join("2").exists());
+    succeeds(&deployed, &["call", "kv", "put", "later", "between"]);
+    succeeds(&deployed, &["down", "kv"]);
+
+    let rescue = [&rescue[..], &["--new-key"]].concat();
+    deployed.kill_recovery(&rescue, |record| record["replicas"][1].is_object());
+    assert!(text(&deployed.try_up()).contains("was interrupted"));
+    succeeds(&deployed, &rescue);
+    assert_ne!(deployed.descriptor().service_key, key);
+    assert!(["before/admin.key", "succession.json"].iter().all(|file| rescued.join("3").join(file).exists()));
+    assert_eq!(
+        ["known", "later"].map(|it| deployed.run(&["call", "kv", "get", it]).stdout).concat(),
+        b"before\nbetween\n"
+    );
+}
+
 /// Two of three replicas lose their stores, but not their keys. `up` refuses to continue, and names a rescue.
 async fn continues_with_one_store(kind: Kind) {
     let deployed = Deployed::up(kind.on_disk());

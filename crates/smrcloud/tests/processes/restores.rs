@@ -228,6 +228,26 @@ async fn a_back_up_that_was_changed_or_cut_off_is_refused() {
     assert!(said(&taken).contains("exists and is no backup"), "{}", said(&taken));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_killed_restore_is_finished_by_the_same_command_under_either_key() {
+    let service = Deployed::up(PAXOS.on_disk());
+    let made = back_up(&service, &["--with-keys"]).await;
+    let old_key = ["restore", path(&made.file), "--passphrase-file", path(&made.passphrase)];
+    let new_key = ["restore", path(&made.file), "--new-key"];
+    for restore in [&old_key[..], &new_key] {
+        assert!(service.run(&["down", "kv", "--erase"]).status.success());
+        service.kill_recovery(restore, |record| record["replicas"][1]["core"].is_string());
+        if restore == old_key {
+            assert!(said(&service.run(&new_key)).contains("may have answered clients"));
+        }
+        let repeated = service.run(restore);
+        assert!(repeated.status.success(), "{}", said(&repeated));
+        judge(&made, &service.descriptor()).await;
+        assert!(said(&service.run(restore)).contains("here already"));
+    }
+}
+
 /// Writes a script that calls its application `name`, and runs `replica` as its replicas.
 fn write_program(service: &Deployed, name: &str, replica: &str) -> PathBuf {
     let file = service.home.path().join(name);

@@ -57,6 +57,7 @@ impl Contents {
     pub(super) fn new(made: Timestamp, record: &Record) -> Contents {
         let mut record = record.clone();
         record.disown_processes();
+        record.end_recovery();
         Contents { made, record }
     }
 }

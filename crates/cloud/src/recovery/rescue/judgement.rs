@@ -18,7 +18,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use smr_consensus::Group;
 use smr_crypto::Digest;
 use smr_replica::system::history_after;
@@ -62,7 +62,7 @@ impl Size {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Judgement {
     /// Replicas that cannot resume from their stores.
     pub lost: BTreeSet<ReplicaId>,
@@ -81,7 +81,7 @@ pub struct Judgement {
 }
 
 /// A state, as a certified one and the slots that lead from there to it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Proven {
     /// `None` for the state with which the service began.
     pub certified: Option<Certified>,
@@ -99,7 +99,7 @@ pub struct Proven {
     pub(crate) log: Vec<(Slot, Option<Digest>)>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Certified {
     pub slot: Slot,
     pub digest: Digest,
@@ -107,14 +107,14 @@ pub struct Certified {
     pub replicas: BTreeSet<ReplicaId>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Span {
     pub first: Slot,
     pub last: Slot,
     pub replicas: BTreeSet<ReplicaId>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Claimed {
     pub slot: Slot,
     /// Empty if only later slots have claims. Then no batch was decided here while a quorum is not lost.
@@ -122,7 +122,7 @@ pub struct Claimed {
 }
 
 /// Proofs that contradict each other.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Conflict {
     pub about: About,
     pub slot: Slot,
@@ -130,7 +130,7 @@ pub struct Conflict {
     pub sides: Vec<BTreeSet<ReplicaId>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum About {
     /// Two certified states after the same slot.

@@ -25,7 +25,6 @@ use crate::state::blueprint::counts_on_tpms;
 use crate::state::builds::Builds;
 use crate::state::programs;
 use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
 use crate::state::service::ServiceDir;
 
 /// Why a service cannot continue under its key. `None` if it can.
@@ -68,7 +67,8 @@ pub(super) fn obstacle(
     })
 }
 
-/// Creates the files of the service in `new`, as if it was stopped after its members had changed.
+/// Creates the files of the service in `new`, as if it was stopped after its members had changed. Returns
+/// its record, which the caller stores.
 pub(super) fn create(
     new: &ServiceDir,
     (old, directories): (&ServiceDir, &Directories),
@@ -76,7 +76,7 @@ pub(super) fn create(
     genesis: &Genesis,
     state: &Snapshot,
     upgraded: Option<&Builds>,
-) -> Result<(), RescueError> {
+) -> Result<Record, RescueError> {
     let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
     let (mut system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
     let application = crate::recovery::after_loss(&blueprint.application, &application)
@@ -125,7 +125,7 @@ pub(super) fn create(
         created.map_err(|why| RescueError::Replica { replica, why })?;
     }
     next.change = None;
-    Ok(new.keep(&next)?)
+    Ok(next)
 }
 
 fn copy_keys(from: &Path, to: &Path) -> Result<(), RescueError> {

@@ -206,6 +206,9 @@ async fn extended_a_service_is_rescued_at_its_places_and_then_from_one_machine_o
     fs::remove_dir_all(store).expect("it is still there");
     let report = world.succeeds("rescue kv");
     assert!(report.contains("has lost 2 of 3") && !report.contains("was copied"), "{report}");
+    let mut killed = world.begin("rescue kv --yes");
+    until("a store has arrived", || world.agents(2).iter().any(|it| it.join("replica/store").exists())).await;
+    killed.kill().and_then(|()| killed.wait()).expect("an own process");
     world.succeeds("rescue kv --yes");
     world.serves_at("old", "first").await;
     assert_eq!(world.key(), key);

@@ -35,14 +35,14 @@ pub struct Next {
 
 /// The end of a service, as far as it is known before the new one has its key.
 #[derive(Clone, Debug)]
-pub(super) struct End {
-    pub(super) slot: Slot,
-    pub(super) reason: String,
-    pub(super) made: Timestamp,
+pub(crate) struct End {
+    pub(crate) slot: Slot,
+    pub(crate) reason: String,
+    pub(crate) made: Timestamp,
 }
 
 impl Statement {
-    pub(super) fn sign(
+    pub(crate) fn sign(
         administrator: &IdentityKey,
         genesis: &Genesis,
         before: &Descriptor,

@@ -1,0 +1,82 @@
+//! Clears away the earlier attempt of a restore or rescue, or finds that it can continue.
+
+use std::time::Duration;
+
+use smr_crypto::Digest;
+
+use super::administrator::Administrator;
+use super::delivery::unrecorded;
+use super::{Executor, Reconciler};
+use crate::planner::news::Progress;
+use crate::planner::recovery::{Attempt, Sequel, Source};
+use crate::planner::{Goal, Planner};
+use crate::provider::{Remains, stop_all};
+use crate::state::error::DeployError;
+use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::remove_tree;
+
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs the loop for [`Goal::Recover`]. The caller holds the lock, and the store has a record.
+pub(crate) async fn settle(
+    store: &dyn RecordStore,
+    executor: &mut impl Executor,
+    request: Digest,
+    source: Source,
+) -> Result<Sequel, DeployError> {
+    let mut planner = Planner::new(Goal::Recover(Attempt { request, source, sequel: Sequel::Begin }));
+    Box::pin(Reconciler::new(&mut planner, store, executor, &mut |_: Progress| {}).run()).await?;
+    let Goal::Recover(attempt) = planner.goal else { unreachable!("a planner keeps its goal") };
+    Ok(attempt.sequel)
+}
+
+impl Administrator<'_> {
+    pub(crate) async fn settle_restore(mut self, request: Digest) -> Result<Sequel, DeployError> {
+        let service = self.service;
+        if let Some(aside) = service.interrupted_rescue() {
+            return Err(DeployError::HalfRescued { name: service.name().clone(), aside });
+        }
+        match service.record()? {
+            Some(record) if record.is_being_restored() => {
+                return settle(service, &mut self, request, Source::Backup).await;
+            }
+            Some(_) => {}
+            // The record is written before the first replica starts.
+            None => service.erase()?,
+        }
+        Ok(Sequel::Begin)
+    }
+
+    pub(crate) async fn settle_rescue(mut self, request: Digest) -> Result<Sequel, DeployError> {
+        let service = self.service;
+        if service.record()?.is_none() {
+            service.put_back()?;
+        }
+        if service.interrupted_rescue().is_none() {
+            return Ok(Sequel::Begin);
+        }
+        let source = service.revocable_rescue().map_or(Source::Stores, |_| Source::PreviousFiles);
+        settle(service, &mut self, request, source).await
+    }
+
+    pub(super) async fn erase_attempt(&self, record: &Record) -> Result<(), DeployError> {
+        let handles = record.handles();
+        stop_all(self.provider, &handles, STOP_TIMEOUT).await?;
+        for handle in &handles {
+            self.provider.clear(handle, Remains::Nothing).await?;
+        }
+        for handle in unrecorded(record) {
+            // The attempt may have hung because this place is out of reach.
+            let _ = self.provider.clear(&handle, Remains::Nothing).await;
+        }
+        // One rename frees the name. A kill during a deletion could leave replicas without their record.
+        Ok(remove_tree(&self.service.put_aside()?)?)
+    }
+
+    pub(super) fn end_recovery(&self, record: &mut Record) -> Result<(), DeployError> {
+        self.service.make_rescue_final()?;
+        record.end_recovery();
+        Ok(self.service.keep(record)?)
+    }
+}
