@@ -11,6 +11,7 @@
 //! An eviction or a new address of a pod is a restart of its replica. Only a lost volume is a replacement.
 
 pub(crate) mod budget;
+mod drift;
 mod facts;
 mod kubectl;
 mod objects;
@@ -31,9 +32,11 @@ use facts::Found;
 use objects::{AGENT_LABEL, CONTAINER, Objects, template_digest};
 use waiting::Waiter;
 
+pub use drift::{Footprint, Object};
 pub use kubectl::{Kubectl, KubectlError};
+pub use objects::MANAGED_BY;
 pub(super) use objects::name;
-pub use trial::{PodVerb, run_once};
+pub use trial::{PodVerb, delete_earlier_trials, run_once};
 pub(super) use waiting::is_supervising;
 pub use waiting::reporting_waits;
 pub(crate) use waiting::supervising;
@@ -189,7 +192,9 @@ impl Pods {
             // An interrupted deployment may have left them. Nothing is lost, because no record knows them.
             self.delete_pod(agent, Remains::Nothing).await?;
             self.kubectl.create(&[objects.secret(token), objects.claim()]).await?;
-            budget::protect_interim(&self.kubectl, agent).await?;
+            if let Some(budget) = budget::of_interim(agent) {
+                self.kubectl.apply(&budget).await?;
+            }
         } else if self.find(agent).await?.is_stuck(&template_digest(&self.place)) {
             self.delete_pod(agent, Remains::Data).await?;
         }
@@ -234,14 +239,7 @@ impl Pods {
     }
 
     async fn stateful_set(&self, agent: &NewAgent) -> Result<Value, KubectlError> {
-        self.patched(self.objects(agent).stateful_set()).await
-    }
-
-    /// An object with the user's patch for its pod template. `kubectl` knows by which key each list merges.
-    async fn patched(&self, object: Value) -> Result<Value, KubectlError> {
-        let Some(pod) = &self.cluster.pod else { return Ok(object) };
-        let patch = json!({ "spec": { "template": pod } }).to_string();
-        self.kubectl.json(&["patch", "--local", "--filename=-", "--patch", &patch], Some(&object)).await
+        self.kubectl.patched(self.objects(agent).stateful_set(), self.cluster.pod.as_ref()).await
     }
 
     fn objects<'a>(&'a self, agent: &'a NewAgent) -> Objects<'a> {

@@ -5,8 +5,9 @@
 
 use serde_json::{Value, json};
 use smr_crypto::PublicKey;
-use smr_plan::{Blueprint, Cluster, Place};
+use smr_plan::{Blueprint, Cluster, Place, ServiceName};
 
+use super::facts::is_deleted;
 use super::objects::{AGENT_LABEL, GROUP_LABEL, group, group_labels, name};
 use super::{Kubectl, KubectlError};
 use crate::provider::ProviderError;
@@ -22,21 +23,36 @@ pub(crate) async fn write(
 ) -> Result<(), ProviderError> {
     let Some(cluster) = place.cluster() else { return Ok(()) };
     let (kubectl, name) = (Kubectl::of(cluster), group(&blueprint.name, first));
-    let written = match available_min(cluster, blueprint, replicas) {
-        0 => delete(&kubectl, &name).await,
-        count => kubectl.apply(&budget(&name, count, &group_labels(&blueprint.name, first))).await,
+    let written = async {
+        let (here, claims) = (in_namespace(cluster, blueprint, replicas), claims(&kubectl, &name).await?);
+        match of_service(&blueprint.name, first, here, &claims) {
+            Some(budget) => kubectl.apply(&budget).await,
+            None => delete(&kubectl, &name).await,
+        }
     };
-    written.map_err(|error| ProviderError::Cluster { place: place.name.clone(), error })
+    written.await.map_err(|error| ProviderError::Cluster { place: place.name.clone(), error })
+}
+
+/// While a claim is being deleted, an eviction could cost a disk, so none is allowed. Otherwise a single
+/// replica gets no budget: one that allows nothing would block each upgrade of the cluster.
+pub(super) fn of_service<'a>(
+    service: &ServiceName,
+    first: PublicKey,
+    replicas: usize,
+    claims: impl IntoIterator<Item = &'a Value>,
+) -> Option<Value> {
+    let spared = usize::from(!claims.into_iter().any(is_deleted));
+    (replicas > spared)
+        .then(|| budget(&group(service, first), replicas - spared, &group_labels(service, first)))
 }
 
 /// The budget of the service does not cover an interim pod. So that pod gets one which allows no eviction.
-pub(super) async fn protect_interim(kubectl: &Kubectl, agent: &NewAgent) -> Result<(), KubectlError> {
-    if !agent.is_interim {
-        return Ok(());
-    }
-    let mut own = budget(&name(agent), 1, &group_labels(&agent.service, agent.first));
-    own["spec"]["selector"]["matchLabels"] = json!({ AGENT_LABEL: name(agent) });
-    kubectl.apply(&own).await
+pub(super) fn of_interim(agent: &NewAgent) -> Option<Value> {
+    agent.is_interim.then(|| {
+        let mut own = budget(&name(agent), 1, &group_labels(&agent.service, agent.first));
+        own["spec"]["selector"]["matchLabels"] = json!({ AGENT_LABEL: name(agent) });
+        own
+    })
 }
 
 /// The last replica of a service in a namespace takes the budget with it, and an interim one its own.
@@ -45,14 +61,16 @@ pub(super) async fn delete_if_unused(kubectl: &Kubectl, agent: &NewAgent) -> Res
         delete(kubectl, &name(agent)).await?;
     }
     let name = group(&agent.service, agent.first);
-    let claims = kubectl.list("persistentvolumeclaims", &format!("{GROUP_LABEL}={name}")).await?;
-    if claims.is_empty() { delete(kubectl, &name).await } else { Ok(()) }
+    if claims(kubectl, &name).await?.is_empty() { delete(kubectl, &name).await } else { Ok(()) }
 }
 
-/// A single replica gets no budget: one that allows nothing would block each upgrade of the cluster.
-fn available_min(cluster: &Cluster, blueprint: &Blueprint, replicas: usize) -> usize {
+async fn claims(kubectl: &Kubectl, group: &str) -> Result<Vec<Value>, KubectlError> {
+    kubectl.list("persistentvolumeclaims", &format!("{GROUP_LABEL}={group}")).await
+}
+
+fn in_namespace(cluster: &Cluster, blueprint: &Blueprint, replicas: usize) -> usize {
     let clusters = (0..replicas).filter_map(|replica| blueprint.place_of(replica)?.cluster());
-    clusters.filter(|other| other.shares_namespace_with(cluster)).count().saturating_sub(1)
+    clusters.filter(|other| other.shares_namespace_with(cluster)).count()
 }
 
 fn budget(name: &str, available_min: usize, labels: &Value) -> Value {
@@ -87,8 +105,9 @@ mod tests {
         blueprint.places = parse_places(&text, "p").unwrap();
         blueprint.spread = blueprint.spread_without(&[].into());
         let least = |(place, replicas): (usize, _)| {
-            available_min(blueprint.places[place].cluster().unwrap(), &blueprint, replicas)
+            let here = in_namespace(blueprint.places[place].cluster().unwrap(), &blueprint, replicas);
+            of_service(&blueprint.name, PublicKey([0; 32]), here, [])?["spec"]["minAvailable"].as_u64()
         };
-        assert_eq!([(0, 4), (1, 4), (0, 3), (0, 1)].map(least), [2, 0, 1, 0]);
+        assert_eq!([(0, 4), (1, 4), (0, 3), (0, 1)].map(least), [Some(2), None, Some(1), None]);
     }
 }

@@ -10,6 +10,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::drift::Object;
+
 /// For one request. `kubectl` would wait for ever.
 const REQUEST_TIMEOUT: &str = "--request-timeout=20s";
 
@@ -47,6 +49,11 @@ impl Kubectl {
         self.run(&APPLY, Some(object)).await.map(drop)
     }
 
+    /// As [`Kubectl::apply`], with the patch for its pods.
+    pub async fn put(&self, object: &Object) -> Result<(), KubectlError> {
+        self.apply(&self.patched(object.manifest.clone(), object.pod.as_ref()).await?).await
+    }
+
     /// Returns the standard output.
     pub async fn run(&self, words: &[&str], input: Option<&Value>) -> Result<String, KubectlError> {
         let mut command = self.command(&[&[REQUEST_TIMEOUT], words].concat());
@@ -82,6 +89,13 @@ impl Kubectl {
     pub(super) async fn create(&self, objects: &[Value]) -> Result<(), KubectlError> {
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
         self.run(&["create", "--filename=-"], Some(&list)).await.map(drop)
+    }
+
+    /// An object with the user's patch for its pod template. `kubectl` knows by which key each list merges.
+    pub(super) async fn patched(&self, object: Value, pod: Option<&Value>) -> Result<Value, KubectlError> {
+        let Some(pod) = pod else { return Ok(object) };
+        let patch = json!({ "spec": { "template": pod } }).to_string();
+        self.json(&["patch", "--local", "--filename=-", "--patch", &patch], Some(&object)).await
     }
 
     /// Has the API server check an object.

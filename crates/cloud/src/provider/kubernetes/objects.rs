@@ -9,6 +9,9 @@ use smr_plan::{Cluster, Place, ServiceName};
 use crate::provider::agent::{TOKEN_VARIABLE, Token};
 use crate::provider::site::NewAgent;
 
+/// The label of all objects of services, and its value.
+pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "smrcloud");
+
 /// The name of the service, for people.
 const SERVICE_LABEL: &str = "smrcloud.com/service";
 
@@ -55,7 +58,7 @@ pub(super) fn of_name(service: &ServiceName) -> String {
 
 pub(super) fn group_labels(service: &ServiceName, first: PublicKey) -> Value {
     json!({
-        "app.kubernetes.io/managed-by": "smrcloud",
+        MANAGED_BY.0: MANAGED_BY.1,
         SERVICE_LABEL: label(service),
         GROUP_LABEL: group(service, first),
     })
@@ -174,12 +177,21 @@ impl Objects<'_> {
 }
 
 /// A pod that runs `smrcloud` with these `words` until it is deleted, or for `seconds`. It has no claim.
-pub(super) fn trial(place: &Place, name: &str, words: &[&str], seconds: u64) -> Value {
+pub(super) fn trial(
+    place: &Place,
+    name: &str,
+    words: &[&str],
+    seconds: u64,
+    limit_ranges: &[Value],
+) -> Value {
     let mut pod = pod(place, words);
     pod["restartPolicy"] = "Never".into();
     pod["volumes"] = json!([{ "name": "data", "emptyDir": {} }]);
-    // The replicas may have all the room of the nodes.
-    pod["containers"][0]["resources"]["requests"] = json!({ "cpu": "0", "memory": "0" });
+    // The replicas may have all the room of the nodes. A LimitRange that may refuse a request of 0 has to
+    // admit that of a replica.
+    if !limit_ranges.iter().any(bounds_requests) {
+        pod["containers"][0]["resources"]["requests"] = json!({ "cpu": "0", "memory": "0" });
+    }
     let spec = json!({
         "backoffLimit": 0,
         // The Job also disappears if the command that made it is killed.
@@ -188,6 +200,13 @@ pub(super) fn trial(place: &Place, name: &str, words: &[&str], seconds: u64) -> 
         "template": { "metadata": { "labels": { AGENT_LABEL: name } }, "spec": pod },
     });
     json!({ "apiVersion": "batch/v1", "kind": "Job", "metadata": { "name": name }, "spec": spec })
+}
+
+fn bounds_requests(limit_range: &Value) -> bool {
+    let limits = limit_range["spec"]["limits"].as_array().into_iter().flatten();
+    limits
+        .filter(|limit| limit["type"] != "PersistentVolumeClaim")
+        .any(|limit| limit["min"].is_object() || limit["maxLimitRequestRatio"].is_object())
 }
 
 /// What the pods of replicas and trials share, so that one patch fits both.
@@ -289,6 +308,17 @@ mod tests {
             assert!(name(objects.agent).len() <= 52);
             for value in objects.labels().as_object().unwrap().values().map(|value| value.as_str().unwrap()) {
                 assert!(value.len() <= 63 && !value.ends_with('-'), "{value}");
+            }
+        });
+    }
+
+    #[test]
+    fn a_trial_requests_nothing_unless_a_limit_range_may_refuse_that() {
+        with_objects("cores = 2", |objects| {
+            for (bound, request) in [("max", "0"), ("min", "2000m"), ("maxLimitRequestRatio", "2000m")] {
+                let range = json!({ "spec": { "limits": [{ "type": "Container", bound: { "cpu": "2" } }] } });
+                let pod = &trial(objects.place, "t", &[], 1, &[range])["spec"]["template"]["spec"];
+                assert_eq!(pod["containers"][0]["resources"]["requests"]["cpu"], request);
             }
         });
     }

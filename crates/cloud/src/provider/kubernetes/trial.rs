@@ -12,11 +12,14 @@ use tokio::time::timeout;
 
 use super::objects::{self, CONTAINER};
 use super::waiting::{START_TIMEOUT, Waiter};
-use super::{KubectlError, Pods};
+use super::{Kubectl, KubectlError, Pods};
 use crate::provider::ProviderError;
 
 /// `kubectl exec` adds this line, with the code.
 const EXITED: &str = "command terminated with exit code ";
+
+/// The label of a Job with its [`creator`].
+const CREATOR_LABEL: &str = "smrcloud.com/creator";
 
 /// The work of a pod, with its files on this machine.
 pub enum PodVerb<'a> {
@@ -43,12 +46,30 @@ pub async fn run_once(
     };
     let pods = Pods::new(place, cluster);
     let name = format!("smrcloud-trial-{:.8}", Digest(*fresh_seed()?).to_string());
-    let job = objects::trial(place, &name, &["pod", "wait"], (START_TIMEOUT + time_limit).as_secs());
+    // The user may lack the right to list them. A refused pod then names the limit.
+    let limit_ranges = pods.kubectl.list("limitranges", "").await.unwrap_or_default();
+    let seconds = (START_TIMEOUT + time_limit).as_secs();
+    let mut job = objects::trial(place, &name, &["pod", "wait"], seconds, &limit_ranges);
+    job["metadata"]["labels"][CREATOR_LABEL] = creator().into();
     let _job = Job { pods: &pods, name: &name };
-    let created = async { pods.kubectl.create(&[pods.patched(job).await?]).await };
+    let created =
+        async { pods.kubectl.create(&[pods.kubectl.patched(job, cluster.pod.as_ref()).await?]).await };
     created.await.map_err(|error| pods.failed(error))?;
     let pod = pods.await_pod(&name, Waiter::Patient).await?;
     exec(&pods, &pod, verb, time_limit).await.map_err(|error| pods.failed(error))
+}
+
+/// Deletes the Jobs that a killed process has left, if its pod had the name of this one.
+///
+/// # Errors
+/// The cluster refuses. The Jobs then end at their deadlines.
+pub async fn delete_earlier_trials(kubectl: &Kubectl) -> Result<(), KubectlError> {
+    kubectl.delete(&["jobs".to_owned(), format!("--selector={CREATOR_LABEL}={}", creator())]).await
+}
+
+/// A digest, because not every host name is a valid label.
+fn creator() -> String {
+    format!("{:.16}", Digest::plain(&[std::env::var("HOSTNAME").unwrap_or_default().as_bytes()]).to_string())
 }
 
 async fn exec(
