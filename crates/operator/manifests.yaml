@@ -1,154 +1,5 @@
-# The operator of SMRCloud for one namespace. Create the namespace first.
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata:
-  name: replicatedservices.smrcloud.com
-spec:
-  group: smrcloud.com
-  scope: Namespaced
-  names:
-    kind: ReplicatedService
-    plural: replicatedservices
-    singular: replicatedservice
-    shortNames: [smr]
-  versions:
-    - name: v1alpha1
-      served: true
-      storage: true
-      subresources:
-        status: {}
-      additionalPrinterColumns:
-        - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
-        - {name: State, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
-        - {name: Up, type: string, jsonPath: .status.up}
-        - {name: Tolerates, type: integer, jsonPath: .status.tolerates}
-        - {name: Protocol, type: string, jsonPath: .status.protocol}
-        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
-        - {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
-      schema:
-        openAPIV3Schema:
-          description: A replicated service. Its keys are those of a description.
-          type: object
-          required: [spec]
-          x-kubernetes-validations:
-            - rule: self.metadata.name.matches('^[a-z][a-z0-9-]{0,39}$')
-              message: a name has 1 to 40 characters, only a-z, 0-9 and `-`, and begins with a letter
-          properties:
-            spec:
-              type: object
-              required: [application]
-              properties:
-                image:
-                  description: Has smrcloud at /program, and the command in its working directory. Another image is a release.
-                  type: string
-                  default: %image%
-                application:
-                  type: object
-                  x-kubernetes-validations:
-                    - rule: has(self.builtin) != has(self.command)
-                      message: name either `builtin` or `command`
-                  properties:
-                    builtin: {type: string, description: 'An application that comes along, such as kv.'}
-                    command: {type: array, items: {type: string}, description: Its files are named by relative paths.}
-                    files: {type: array, items: {type: string}, description: Further files and folders of the command.}
-                    env: {type: object, additionalProperties: {type: string}}
-                    transport: {type: string, enum: [unix, tcp]}
-                    confirm: {type: boolean}
-                    fuzz: {type: string, enum: [warn, required, 'off']}
-                wish:
-                  description: What the service must survive and deliver.
-                  type: object
-                  properties:
-                    survives: {type: array, items: {type: string}, description: 'Such as machine, zone and intruder.'}
-                    availability: {type: string}
-                    answers_within: {type: string}
-                    clients_in: {type: array, items: {type: string}}
-                    load: {x-kubernetes-int-or-string: true}
-                    command_takes: {type: string}
-                    data: {x-kubernetes-int-or-string: true}
-                    back_within: {type: string}
-                    faults: {type: integer, minimum: 0, maximum: 5}
-                    against: {type: string, enum: [crash, byzantine]}
-                    durability: {type: string, enum: [disk, memory]}
-                    checkpoints: {type: string, enum: [rolling, quiescent]}
-                    trusted_hardware: {type: string, enum: [software]}
-                protocol:
-                  type: object
-                  properties:
-                    name: {type: string}
-                scheduler:
-                  type: object
-                  properties:
-                    preset: {type: string}
-                    primaries: {type: integer}
-                    steps: {type: integer}
-                    order: {type: string}
-                access:
-                  type: object
-                  properties:
-                    clients:
-                      description: A list of public keys, `all`, or a key and its rights for each name.
-                      x-kubernetes-preserve-unknown-fields: true
-                settings:
-                  type: object
-                  additionalProperties: {x-kubernetes-preserve-unknown-fields: true}
-                zones:
-                  description: Values of topology.kubernetes.io/zone. Without them, all zones with a worker node.
-                  type: array
-                  maxItems: 16
-                  items: {type: string}
-                cores:
-                  description: For each replica, such as 2, 500m or the range 1-4.
-                  x-kubernetes-preserve-unknown-fields: true
-                memory: {x-kubernetes-int-or-string: true, description: 'For each replica, such as 2Gi.'}
-                storage: {x-kubernetes-int-or-string: true, description: 'For each new claim. Without it, 10Gi.'}
-                storage_class: {type: string, description: For each new claim.}
-                pod:
-                  description: A strategic merge patch for the metadata, scheduling and imagePullSecrets of the pods.
-                  type: object
-                  x-kubernetes-preserve-unknown-fields: true
-                may_survive_less: {type: boolean, description: Allows a change after which the service survives less.}
-                on_delete:
-                  description: Whether the data and keys stay when the resource is deleted.
-                  type: string
-                  enum: [keep, erase]
-                  default: keep
-            status:
-              type: object
-              properties:
-                observedGeneration: {type: integer}
-                serviceKey: {type: string}
-                verdict: {type: string}
-                summary: {type: string}
-                protocol: {type: string}
-                up: {type: string}
-                tolerates: {type: integer}
-                advice: {type: array, items: {type: string}}
-                warnings: {type: array, items: {type: string}}
-                replicas:
-                  type: array
-                  items:
-                    type: object
-                    properties:
-                      id: {type: integer}
-                      address: {type: string}
-                      state: {type: string}
-                      trouble: {type: string}
-                conditions:
-                  type: array
-                  x-kubernetes-list-type: map
-                  x-kubernetes-list-map-keys: [type]
-                  items:
-                    type: object
-                    required: [type, status]
-                    properties:
-                      type: {type: string}
-                      status: {type: string}
-                      reason: {type: string}
-                      message: {type: string}
-                      observedGeneration: {type: integer}
-                      lastTransitionTime: {type: string, format: date-time}
 ---
+# The operator of SMRCloud for one namespace. Create the namespace first.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -163,20 +14,23 @@ metadata:
 rules:
   - {apiGroups: [smrcloud.com], resources: [replicatedservices, replicatedservices/status], verbs: [get, list, patch]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, create, patch, delete]}
-  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete]}
-  - {apiGroups: [''], resources: [services], verbs: [get, create, patch, delete]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, create, patch, delete]}
+  - {apiGroups: [''], resources: [services], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [''], resources: [persistentvolumeclaims], verbs: [list, create, delete]}
-  - {apiGroups: [''], resources: [configmaps], verbs: [get, create, patch]}
+  - {apiGroups: [''], resources: [configmaps], verbs: [get, list, create, patch]}
   # The one-time tokens of agents. The operator reads no Secret.
   - {apiGroups: [''], resources: [secrets], verbs: [create, delete]}
   - {apiGroups: [''], resources: [pods], verbs: [get, list, delete]}
   - {apiGroups: [''], resources: [pods/resize], verbs: [get, patch]}
-  # Why a pod does not start.
+  # Why a pod does not start, and the events of resources.
   - {apiGroups: [''], resources: [pods/log], verbs: [get]}
-  - {apiGroups: [''], resources: [events], verbs: [list]}
+  - {apiGroups: [''], resources: [events], verbs: [list, get, create, patch]}
   # The short-lived pods that hand over a program, and try it.
-  - {apiGroups: [batch], resources: [jobs], verbs: [create, delete]}
+  - {apiGroups: [batch], resources: [jobs], verbs: [list, create, delete]}
   - {apiGroups: [''], resources: [pods/exec], verbs: [get, create]}
+  - {apiGroups: [''], resources: [limitranges], verbs: [list]}
+  # Whether this namespace is being deleted.
+  - {apiGroups: [''], resources: [namespaces], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -240,6 +94,15 @@ spec:
     spec:
       serviceAccountName: smrcloud-operator
       enableServiceLinks: false
+      # One local disk should not have both a replica and the key that replaces it.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/managed-by: smrcloud}
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -251,11 +114,22 @@ spec:
       containers:
         - name: operator
           image: %image%
-          command: [/program, operate, --context, this-cluster, --namespace, %namespace%]
+          command: [/program, operate, --context, this-cluster, --namespace, %namespace%, --metrics, '0.0.0.0:9464']
+          ports:
+            - {name: metrics, containerPort: 9464}
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            timeoutSeconds: 5
           env:
             - {name: SMRCLOUD_HOME, value: /data/home}
             - {name: KUBECONFIG, value: /config/kubeconfig}
             - {name: KUBECACHEDIR, value: /tmp/kubectl}
+            # Each supervisor takes a free port, to which a Service leads.
+            - {name: SMRCLOUD_METRICS, value: '0.0.0.0:0'}
           resources:
             requests: {cpu: 100m, memory: 128Mi}
           securityContext:

@@ -1,12 +1,12 @@
 //! The operator's own requests to the API server.
 
 use serde_json::{Value, json};
-use smr_cloud::provider::kubernetes::{Kubectl, KubectlError};
+use smr_cloud::provider::kubernetes::{Footprint, Kubectl, KubectlError, MANAGED_BY};
 use smr_plan::Cluster;
 use tracing::warn;
 
 use crate::description::Node;
-use crate::resource::{FINALIZER, Metadata, Resource};
+use crate::resource::{FINALIZER, Metadata, OPERATOR, Resource};
 use crate::status::Status;
 
 const RESOURCES: &str = "replicatedservices.smrcloud.com";
@@ -20,6 +20,22 @@ impl Api {
             serde_json::from_value(object).inspect_err(|error| warn!(%error, "cannot read a resource")).ok()
         };
         Ok(self.0.list(RESOURCES, "").await?.into_iter().filter_map(read).collect())
+    }
+
+    /// The objects of all services in the namespace.
+    pub(crate) async fn objects(&self) -> Result<Vec<Value>, KubectlError> {
+        let (label, value) = MANAGED_BY;
+        self.0.list(&format!("{},configmaps", Footprint::KINDS), &format!("{label}={value}")).await
+    }
+
+    pub(crate) async fn own_image(&self) -> Result<String, KubectlError> {
+        let image = r#"--output=jsonpath={.spec.template.spec.containers[?(@.name=="operator")].image}"#;
+        self.0.run(&["get", "statefulset", OPERATOR, image], None).await
+    }
+
+    pub(crate) async fn is_namespace_deleted(&self) -> Result<bool, KubectlError> {
+        let words = ["get", "namespace", &self.0.namespace, "--output=jsonpath={.status.phase}"];
+        Ok(self.0.run(&words, None).await? == "Terminating")
     }
 
     pub(crate) async fn nodes(&self) -> Result<Vec<Node>, KubectlError> {
@@ -52,22 +68,23 @@ impl Api {
         self.patch(metadata, &["--type=json", "--subresource=status"], &patch).await
     }
 
-    /// Writes the ConfigMap of a descriptor. It disappears with its resource.
-    pub(crate) async fn publish(&self, metadata: &Metadata, descriptor: &Value) -> Result<(), KubectlError> {
-        let Metadata { name, uid, .. } = metadata;
-        let owner = json!({ "apiVersion": "smrcloud.com/v1alpha1", "kind": "ReplicatedService", "name": name, "uid": uid });
-        let map = json!({
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": { "name": format!("{name}-descriptor"), "ownerReferences": [owner] },
-            "data": { "descriptor.json": format!("{descriptor:#}\n") },
-        });
-        self.0.apply(&map).await
-    }
-
     async fn patch(&self, metadata: &Metadata, flags: &[&str], patch: &Value) -> Result<(), KubectlError> {
         let words = [&["patch", RESOURCES, &metadata.name, "--patch-file=/dev/stdin"], flags].concat();
         self.0.run(&words, Some(patch)).await.map(drop)
+    }
+}
+
+/// Logs the error of a repeated request only when it changes.
+#[derive(Default)]
+pub(crate) struct LastError(Option<KubectlError>);
+
+impl LastError {
+    pub(crate) fn note<T>(&mut self, result: Result<T, KubectlError>, message: &str) -> Option<T> {
+        let before = std::mem::replace(&mut self.0, result.as_ref().err().cloned());
+        if let Some(error) = self.0.as_ref().filter(|_| self.0 != before) {
+            warn!(%error, "{message}");
+        }
+        result.ok()
     }
 }
 

@@ -1,19 +1,17 @@
-//! Brings a service to its spec, or stops it. Each attempt can be repeated from its beginning.
+//! Brings a service to its spec. Each attempt can be repeated from its beginning.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::convert::identity;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use smr_cloud::apply::{apply, change_plan};
+use smr_cloud::apply::change_plan;
 use smr_cloud::provider::Remains;
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
-use smr_cloud::{
-    DeployError, DeployOptions, HandedOver, Home, Losses, Places, Progress, Provider, Record, RecordStore,
-    ServiceDir, remove, remove_unfinished,
-};
+use smr_cloud::{DeployError, HandedOver, Home, Progress, Provider, Record};
 use smr_node::program::digest;
 use smr_plan::{Atomicity, Blueprint, Durability, Place};
 use tokio::sync::watch;
@@ -21,10 +19,9 @@ use tokio::sync::watch;
 use crate::api::Api;
 use crate::description;
 use crate::resource::{Resource, Spec};
-use crate::status::Stage;
-
-/// For replicas to stop in order.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::service::Service;
+use crate::status::{Stage, refused, words};
+use crate::uploads::{Upload, Uploaded, Uploads};
 
 /// For packing, a required run of the fuzzer, and the copy of the program.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(600);
@@ -35,106 +32,137 @@ const SCRATCH_DIR: &str = "handed-over";
 const KEY_LOST: &str = "a service of this name exists or has existed, but the operator's volume lacks its record and \
                         its key. Restore that volume; or, to lose the data, delete the resource and the service's claims";
 
-/// One service of the operator.
-pub(crate) struct Service {
-    pub(crate) home: Home,
-    pub(crate) dir: ServiceDir,
-    pub(crate) provider: Places,
-    pub(crate) api: Api,
-}
+const NOT_RESTORED: &str = "the service exists, so the uploaded backup is not used. To restore it, delete the resource \
+                            with `on_delete: erase`, and create it again";
 
 /// One attempt at a generation of a resource.
 pub(crate) struct Attempt<'a> {
     pub(crate) service: &'a Service,
+    pub(crate) api: &'a Api,
     pub(crate) resource: &'a Resource,
     /// Another generation interrupts the attempt.
     pub(crate) later: &'a watch::Receiver<Resource>,
     pub(crate) on_progress: &'a dyn Fn(&str),
 }
 
-impl Service {
-    pub(crate) fn record(&self) -> Result<Option<Record>, String> {
-        self.dir.record().map_err(words)
-    }
-
-    /// No program of the operator's own image runs a service, so its upgrade changes none.
-    pub(crate) fn options(&self) -> DeployOptions {
-        let options = DeployOptions::new(smr_node::program::this(), self.dir.path());
-        DeployOptions { keeps_program: true, may_run: true, is_supervised: true, ..options }
-    }
-
-    /// Stops the service, also if its pods are pending. Without its record, its pods and claims stay.
-    pub(crate) async fn stop(&self, remains: Remains) -> Result<(), String> {
-        if !self.dir.path().exists() {
-            return Ok(());
-        }
-        let erases = remains == Remains::Nothing;
-        let removed =
-            remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, Losses::Allowed);
-        for left in Box::pin(removed).await.map_err(words)?.left {
-            tracing::warn!(what = left.what, "this stays in the cluster");
-        }
-        Ok(())
-    }
-}
-
 impl Attempt<'_> {
     pub(crate) async fn run(&self) -> Stage {
-        self.try_run().await.unwrap_or_else(Stage::Failed)
+        self.try_run().await.map_or_else(identity, |warnings| Stage::Applied { warnings })
     }
 
-    async fn try_run(&self) -> Result<Stage, String> {
-        let Service { dir, provider, api, home } = self.service;
-        let spec = self.resource.spec()?;
-        let nodes = api.nodes().await.map_err(words)?;
-        let text = description::text(dir.name(), &spec, &api.0, &description::zones(&spec, &nodes))?;
-        remove_unfinished(dir, provider, STOP_TIMEOUT).await.map_err(words)?;
+    /// Returns the warnings, or the stage at which the attempt has stopped.
+    async fn try_run(&self) -> Result<Vec<String>, Stage> {
+        let spec = self.spec().await?;
+        let nodes = self.api.nodes().await.map_err(words)?;
+        let zones = description::zones(&spec, &nodes);
+        let text = description::text(self.service.dir.name(), &spec, &self.api.0, &zones).map_err(refused)?;
+        self.remove_unfinished().await?;
         let record = self.service.record()?;
         // A mistake shows before any pod starts. Only its pod knows whether the program is atomic.
-        let hoped = description::plan(&text, record.as_ref(), Atomicity::Atomic)?;
-        match &record {
-            Some(record) => {
-                change_plan(record, &hoped).map_err(words)?;
-                description::check_room(&record.blueprint, &hoped, &nodes)?;
-            }
-            None if self.is_known(&hoped.places[0]).await? => return Ok(Stage::KeyLost(KEY_LOST.to_owned())),
-            None => {}
-        }
-        let scratch = home.path().join(SCRATCH_DIR);
+        let hoped = description::plan(&text, record.as_ref(), Atomicity::Atomic).map_err(refused)?;
+        let restored = if let Some(record) = &record {
+            change_plan(record, &hoped).map_err(refused)?;
+            description::check_room(&record.blueprint, &hoped, &nodes).map_err(refused)?;
+            None
+        } else {
+            self.check_new(&spec, &hoped.places[0]).await?;
+            self.backup(&spec, &text)?
+        };
+        let scratch = self.service.home.path().join(SCRATCH_DIR);
         let scratch =
             fs::create_dir_all(&scratch).and_then(|()| tempfile::tempdir_in(scratch)).map_err(words)?;
         (self.on_progress)("a pod hands over the program");
         let (program, handed) = tokio::select! {
             handed = hand_over(&hoped.places[0], &text, scratch.path()) => handed?,
-            () = self.superseded() => return Err(DeployError::Interrupted.to_string()),
+            () = self.superseded() => return Err(DeployError::Interrupted.to_string().into()),
         };
-        let atomicity = if handed.is_atomic { Atomicity::Atomic } else { Atomicity::NotAtomic };
-        let blueprint = description::plan(&text, record.as_ref(), atomicity)?;
-        // A release restarts all replicas at once, and must not wait for new pods then.
-        match record.filter(|record| !record.stopped && !record.has_agents_of(&blueprint)) {
-            // No replica can be spared.
-            Some(Record { blueprint: Blueprint { faults: 0, durability: Durability::Disk, .. }, .. }) => {
-                self.service.stop(Remains::Data).await?;
-            }
-            Some(_) => drop(self.apply(&spec, &blueprint, &self.service.options()).await?),
-            None => {}
+        if let Some((uploaded, blueprint)) = restored {
+            let on_progress = |progress: Progress| (self.on_progress)(&progress.words());
+            self.service.restore(uploaded, &blueprint, &program, on_progress, self.superseded()).await?;
+            self.uploads().remove()?;
         }
-        let options = DeployOptions {
-            packs: vec![program],
-            are_handed_over: true,
-            keeps_program: false,
-            ..self.service.options()
-        };
-        let warnings =
-            BTreeSet::from_iter([self.apply(&spec, &blueprint, &options).await?, handed.warnings].concat());
-        Ok(Stage::Applied { warnings: warnings.into_iter().chain(blueprint.warnings).collect() })
+        self.release(&spec, &text, &program, handed).await
     }
 
-    /// Whether this resource has had a service, or one of its name has left claims.
-    async fn is_known(&self, place: &Place) -> Result<bool, String> {
+    /// With its image. A service keeps its own, so that an upgrade of the operator is no release.
+    async fn spec(&self) -> Result<Spec, Stage> {
+        let spec = self.resource.spec().map_err(refused)?;
+        let current = self.service.record()?.and_then(|record| record.blueprint.place_of(0)?.image.clone());
+        let image = match spec.image.or(current) {
+            Some(image) => image,
+            None => self.api.own_image().await.map_err(words)?,
+        };
+        Ok(Spec { image: Some(image), ..spec })
+    }
+
+    /// A service without a descriptor has had no client, so its backup has all of its data.
+    async fn remove_unfinished(&self) -> Result<(), String> {
+        match self.service.record()? {
+            Some(Record { descriptor: None, .. })
+                if self.uploads().has(Upload::Backup) && self.service.dir.interrupted_rescue().is_none() =>
+            {
+                self.service.stop(Remains::Nothing).await
+            }
+            _ => self.service.remove_unfinished().await,
+        }
+    }
+
+    /// Fails if a service of this name has left claims, or an empty one would follow that of this resource.
+    async fn check_new(&self, spec: &Spec, place: &Place) -> Result<(), Stage> {
         let Service { dir, provider, .. } = self.service;
-        Ok(!self.resource.status.service_key.is_empty()
-            || provider.has_service(place, dir.name()).await.map_err(words)?)
+        let is_known = spec.restore.is_none() && !self.resource.status.service_key.is_empty()
+            || provider.has_service(place, dir.name()).await.map_err(words)?;
+        if is_known { Err(Stage::KeyLost(KEY_LOST.to_owned())) } else { Ok(()) }
+    }
+
+    /// The backup with which a new service begins, and the blueprint for its restore.
+    fn backup(&self, spec: &Spec, text: &str) -> Result<Option<(Uploaded, Blueprint)>, Stage> {
+        let Some(restore) = spec.restore else { return Ok(None) };
+        let uploaded = self.uploads().read(restore.key)?;
+        let blueprint = description::plan_restore(text, &uploaded).map_err(refused)?;
+        Ok(Some((uploaded, blueprint)))
+    }
+
+    /// Applies the description with the program that was `handed` over. Returns the warnings.
+    async fn release(
+        &self,
+        spec: &Spec,
+        text: &str,
+        program: &Path,
+        handed: HandedOver,
+    ) -> Result<Vec<String>, Stage> {
+        let atomicity = if handed.is_atomic { Atomicity::Atomic } else { Atomicity::NotAtomic };
+        let record = self.service.record()?;
+        let blueprint = description::plan(text, record.as_ref(), atomicity).map_err(refused)?;
+        let mut warnings = BTreeSet::from_iter(handed.warnings);
+        if let Some(record) = record {
+            warnings.extend(description::storage_warning(&record.blueprint, &blueprint));
+            warnings.extend(self.uploads().has(Upload::Backup).then(|| NOT_RESTORED.to_owned()));
+            // A release restarts all replicas at once, and must not wait for new pods then.
+            if !record.stopped && !record.has_agents_of(&blueprint) {
+                self.renew_pods(spec, &record, &blueprint).await?;
+            }
+        }
+        warnings.extend(self.apply(spec, &blueprint, Some(program)).await?);
+        Ok(warnings.into_iter().chain(blueprint.warnings).collect())
+    }
+
+    async fn renew_pods(&self, spec: &Spec, record: &Record, blueprint: &Blueprint) -> Result<(), Stage> {
+        let footprint = self.service.dir.footprint(record).map_err(words)?;
+        if let Some(claim) =
+            footprint.deleted_claims(&self.api.objects().await.map_err(words)?).values().next()
+        {
+            return Err(
+                format!("the change restarts pods, which would cost the deleted claim {claim}").into()
+            );
+        }
+        match record.blueprint {
+            // No replica can be spared.
+            Blueprint { faults: 0, durability: Durability::Disk, .. } => {
+                Ok(self.service.stop(Remains::Data).await?)
+            }
+            _ => self.apply(spec, blueprint, None).await.map(drop),
+        }
     }
 
     /// Returns the warnings.
@@ -142,9 +170,8 @@ impl Attempt<'_> {
         &self,
         spec: &Spec,
         blueprint: &Blueprint,
-        options: &DeployOptions,
-    ) -> Result<Vec<String>, String> {
-        let Service { home, provider, .. } = self.service;
+        program: Option<&Path>,
+    ) -> Result<Vec<String>, Stage> {
         let not_started = RefCell::new(None);
         let on_progress = |progress: Progress| {
             (self.on_progress)(&progress.words());
@@ -152,19 +179,23 @@ impl Attempt<'_> {
                 not_started.replace(Some(format!("replica {replica} does not start: {why}")));
             }
         };
-        let applying =
-            apply(home, blueprint, options, provider, spec.may_survive_less, on_progress, self.superseded());
-        match Box::pin(applying).await {
+        match self.service.apply(spec, blueprint, program, on_progress, self.superseded()).await {
             Ok(deployed) if deployed.shortfalls().is_empty() => Ok(deployed.warnings()),
-            Ok(deployed) => Err(not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n"))),
-            Err(DeployError::Weaker { why, .. }) => Err(format!(
-                "the service would survive less: {why}. `may_survive_less: true` in the spec allows that"
-            )),
-            Err(DeployError::Failed { error, .. } | DeployError::NotResumed { error, .. }) => {
-                Err(error.to_string())
+            Ok(deployed) => {
+                Err(not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n")).into())
             }
-            Err(error) => Err(error.to_string()),
+            Err(DeployError::Weaker { why, .. }) => Err(refused(format!(
+                "the service would survive less: {why}. `may_survive_less: true` in the spec allows that"
+            ))),
+            Err(DeployError::Failed { error, .. } | DeployError::NotResumed { error, .. }) => {
+                Err(words(error).into())
+            }
+            Err(error) => Err(words(error).into()),
         }
+    }
+
+    pub(crate) fn uploads(&self) -> Uploads<'_> {
+        Uploads { home: &self.service.home, service: self.service.dir.name() }
     }
 
     /// Waits until the resource has another spec, or is deleted.
@@ -180,7 +211,7 @@ pub(crate) fn remove_scratch(home: &Home) {
 }
 
 /// Has a pod of the spec's image pack and fuzz the program. Returns its file in `dir`.
-async fn hand_over(place: &Place, description: &str, dir: &Path) -> Result<(PathBuf, HandedOver), String> {
+async fn hand_over(place: &Place, description: &str, dir: &Path) -> Result<(PathBuf, HandedOver), Stage> {
     let (text, program) = (dir.join("description"), dir.join("program"));
     let description = fs::write(&text, description).and_then(|()| File::open(&text)).map_err(words)?;
     let to = OpenOptions::new().write(true).create_new(true).mode(0o700).open(&program).map_err(words)?;
@@ -190,14 +221,10 @@ async fn hand_over(place: &Place, description: &str, dir: &Path) -> Result<(Path
     let last = said.lines().last().filter(|_| output.code == 0);
     match last.and_then(|line| serde_json::from_str::<HandedOver>(line).ok()) {
         Some(handed) if digest(&program).map_err(words)? == handed.sha256 => Ok((program, handed)),
-        Some(_) => Err("the program has arrived with another SHA-256".to_owned()),
-        None => {
-            Err(format!("the image hands over no program: {}", said.trim().trim_start_matches("error: ")))
-        }
+        Some(_) => Err("the program has arrived with another SHA-256".to_owned().into()),
+        None => Err(refused(format!(
+            "the image hands over no program: {}",
+            said.trim().trim_start_matches("error: ")
+        ))),
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn words(error: impl ToString) -> String {
-    error.to_string()
 }

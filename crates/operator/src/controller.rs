@@ -1,31 +1,34 @@
-//! The controller of one resource. It applies the spec, supervises the service and reports, all at once.
+//! The controller of one resource. It applies the spec, supervises the service and keeps its objects.
 //!
 //! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
 
 use std::cell::RefCell;
 use std::future::pending;
 use std::io;
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use smr_cloud::provider::kubernetes::{KubectlError, reporting_waits};
+use serde_json::Value;
+use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::{Event, Home, Places, Record, Supervision};
+use smr_cloud::{Event as Supervised, Home, Supervision};
 use smr_node::clock;
-use smr_plan::{Application, ServiceName};
+use smr_plan::ServiceName;
 use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, info, info_span, warn};
 
-use crate::LIST_EVERY;
-use crate::api::{Api, Hold};
-use crate::change::{Attempt, Service};
-use crate::resource::Resource;
-use crate::status::{Change, Stage};
+use crate::api::{Api, Hold, LastError};
+use crate::change::Attempt;
+use crate::repair::Round;
+use crate::resource::{Metadata, Resource};
+use crate::service::Service;
+use crate::status::{Change, Event, Fault, Health, Severity, Stage, Status};
+use crate::{LIST_EVERY, objects};
 
-/// The pause after a failed attempt doubles between these. Another spec ends it.
+/// The pause after a failed attempt doubles between these. Another spec or upload ends it.
 const RETRY: Duration = Duration::from_secs(10);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 
@@ -34,15 +37,31 @@ const POLL: Duration = Duration::from_secs(1);
 /// That of a main thread, on which commands run the same code.
 const STACK_BYTES: usize = 8 << 20;
 
+/// Further events are only logged while the API server is away.
+const UNSENT_MAX: usize = 32;
+
+const PLANNING: &str = "the spec is being planned";
+
+/// The last list of the objects of all services.
+pub(crate) type Listed = watch::Receiver<Arc<[Value]>>;
+
 struct Controller {
     service: Service,
+    api: Api,
+    objects: Listed,
+    unsent: RefCell<Vec<Event>>,
     resource: watch::Receiver<Resource>,
     change: watch::Sender<Change>,
     health: RefCell<Option<Box<ServiceStatus>>>,
 }
 
 /// Runs until the resource is gone.
-pub(crate) fn spawn(home: Home, api: Api, resource: watch::Receiver<Resource>) -> io::Result<JoinHandle<()>> {
+pub(crate) fn spawn(
+    home: Home,
+    api: Api,
+    objects: Listed,
+    resource: watch::Receiver<Resource>,
+) -> io::Result<JoinHandle<()>> {
     let (runtime, first) =
         (runtime::Builder::new_current_thread().enable_all().build()?, resource.borrow().clone());
     thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
@@ -50,11 +69,13 @@ pub(crate) fn spawn(home: Home, api: Api, resource: watch::Receiver<Resource>) -
             Ok(name) => name,
             Err(error) => return warn!(%error, "the definition of the resource lets a wrong name pass"),
         };
-        let service = Service { dir: home.service(&name), provider: Places::new(home.clone()), home, api };
+        let service = Service::new(home, &name);
         let has_record = service.record().is_ok_and(|record| record.is_some());
-        let begun = Change { generation: first.metadata.generation, stage: Stage::Applying(String::new()) };
+        let begun =
+            Change { generation: first.metadata.generation, stage: Stage::Applying(PLANNING.to_owned()) };
         let change = watch::Sender::new(first.status.applied().filter(|_| has_record).unwrap_or(begun));
-        let controller = Controller { service, resource, change, health: RefCell::default() };
+        let (unsent, health) = Default::default();
+        let controller = Controller { service, api, objects, unsent, resource, change, health };
         runtime.block_on(Box::pin(controller.run()).instrument(info_span!("service", %name)));
         runtime.shutdown_background();
     })
@@ -67,11 +88,11 @@ impl Controller {
         tokio::select! {
             () = reporting_waits(on_wait, self.follow()) => {}
             () = self.supervise() => {}
-            () = self.report() => {}
+            () = self.reconcile() => {}
         }
     }
 
-    /// Brings each generation into force. An applied one is not applied again, also not by a later operator.
+    /// Brings each generation into force. From then on the record states it, and `reconcile` keeps to that.
     async fn follow(&self) {
         let (mut pause, mut later) = (RETRY, self.resource.clone());
         while later.has_changed().is_ok() {
@@ -87,20 +108,29 @@ impl Controller {
             }
             if before.generation != generation {
                 pause = RETRY;
-                self.change.send_replace(Change { generation, stage: Stage::Applying(String::new()) });
+                self.change.send_replace(Change { generation, stage: Stage::Applying(PLANNING.to_owned()) });
             }
             let on_progress = &|line: &str| note(&self.change, line);
-            let attempt =
-                Attempt { service: &self.service, resource: &resource, later: &self.resource, on_progress };
+            let attempt = Attempt {
+                service: &self.service,
+                api: &self.api,
+                resource: &resource,
+                later: &self.resource,
+                on_progress,
+            };
+            let uploaded = attempt.uploads().modified();
             let stage =
                 if resource.is_deleted() { self.finalize(&resource).await } else { attempt.run().await };
             self.change.send_replace(Change { generation, stage: stage.clone() });
             match stage {
                 Stage::Applied { .. } => info!(generation, "the spec is in force"),
                 Stage::Applying(_) => drop(timeout(2 * LIST_EVERY, later.changed()).await),
-                Stage::Failed(why) | Stage::KeyLost(why) => {
+                Stage::Failed(why) | Stage::Refused(why) | Stage::KeyLost(why) => {
                     warn!(generation, why, "the spec is not in force");
-                    let _ = timeout(pause, attempt.superseded()).await;
+                    let has_news = |later: &Resource| {
+                        later.metadata.generation != generation || attempt.uploads().modified() != uploaded
+                    };
+                    let _ = timeout(pause, later.wait_for(has_news)).await;
                     pause = RETRY_MAX.min(2 * pause);
                 }
             }
@@ -120,44 +150,53 @@ impl Controller {
     /// The next round repeats this if it fails.
     async fn hold(&self, hold: Hold) {
         let metadata = self.resource.borrow().metadata.clone();
-        if let Err(error) = self.service.api.hold(&metadata, hold).await {
+        if let Err(error) = self.api.hold(&metadata, hold).await {
             info!(%error, "cannot change the finalizer yet");
         }
     }
 
     async fn supervise(&self) {
         let Service { dir, provider, .. } = &self.service;
-        let options = self.service.options();
+        let options = self.service.options(None);
         let mut on_event = |event| match event {
-            Event::Health { status, news } => {
+            Supervised::Health { status, news } => {
                 news.iter().for_each(|line| info!("{line}"));
                 self.health.replace(Some(status));
             }
-            Event::Repaired(repair) => info!("{}", repair.words()),
-            Event::NotRepaired { error } => warn!(error, "a repair fails"),
-            Event::TakenDown { .. } => drop(self.health.take()),
-            Event::BackedUp(_) | Event::NotBackedUp { .. } => {}
+            Supervised::Repaired(repair) => {
+                self.emit(Event::new(Severity::Normal, "Repaired", repair.words()));
+            }
+            Supervised::NotRepaired { error } => {
+                self.emit(Event::new(Severity::Warning, "NotRepaired", format!("a repair fails: {error}")));
+            }
+            Supervised::TakenDown { .. } => drop(self.health.take()),
+            Supervised::BackedUp(_) | Supervised::NotBackedUp { .. } => {}
         };
         loop {
-            if self.running().is_some() {
+            if self.service.running().is_some() {
                 Supervision::new(dir.clone(), &options, provider, Vec::new()).run(&mut on_event).await;
             }
             sleep(POLL).await;
         }
     }
 
-    /// Keeps the ConfigMap and the status current, after each list.
-    async fn report(&self) {
-        let (mut published, mut last_error, mut listed) = (None, None, self.resource.clone());
+    /// Repairs the objects and writes the status, after each list of the resources.
+    async fn reconcile(&self) {
+        let (mut last_error, mut listed) = (LastError::default(), self.resource.clone());
         loop {
-            match self.report_once(&mut published).await {
-                Ok(()) => last_error = None,
-                Err(error) if last_error.as_ref() == Some(&error) => {}
-                Err(error) => {
-                    warn!(%error, "cannot write the status");
-                    last_error = Some(error);
-                }
+            // The change is read before the round, so that a ready resource has its descriptor.
+            let (resource, change) = (listed.borrow().clone(), self.change.borrow().clone());
+            let (owner, objects) = (&resource.metadata, self.objects.borrow().clone());
+            let round =
+                Round { service: &self.service, api: &self.api, owner, on_event: &|event| self.emit(event) };
+            let fault = if resource.is_deleted() { None } else { round.run(&objects).await };
+            let next = self.next_status(&resource.status, &change, fault.as_ref());
+            if next != resource.status {
+                last_error.note(self.api.write_status(owner, &next).await, "cannot write the status");
             }
+            self.send(owner, [self.unsent.take(), next.events_since(&resource.status)].concat()).await;
+            // A list from before this write would repeat it.
+            listed.mark_unchanged();
             // `follow` ends the controller, after an attempt has undone its work.
             if listed.changed().await.is_err() {
                 return pending().await;
@@ -165,22 +204,33 @@ impl Controller {
         }
     }
 
-    /// The descriptor is first, so that it is there when the resource is ready.
-    async fn report_once(&self, published: &mut Option<Value>) -> Result<(), KubectlError> {
-        let (Resource { metadata, status, .. }, api) = (self.resource.borrow().clone(), &self.service.api);
-        let next = status.next(&self.change.borrow(), self.health.borrow().as_deref(), clock());
-        if let Some(descriptor) =
-            self.running().as_ref().map(descriptor).filter(|it| Some(it) != published.as_ref())
-        {
-            api.publish(&metadata, &descriptor).await?;
-            *published = Some(descriptor);
-        }
-        if next == status { Ok(()) } else { api.write_status(&metadata, &next).await }
+    fn next_status(&self, status: &Status, change: &Change, fault: Option<&Fault>) -> Status {
+        let seen = self.health.borrow();
+        let health = match (seen.as_deref(), self.service.record()) {
+            (Some(seen), _) => Health::Seen(seen),
+            (None, Ok(Some(record))) if record.stopped => Health::Stopped,
+            (None, _) => Health::Unknown,
+        };
+        status.next(change, health, fault, clock())
     }
 
-    /// The record of a service that is deployed and not stopped.
-    fn running(&self) -> Option<Record> {
-        self.service.record().ok()?.filter(|record| !record.stopped && record.descriptor.is_some())
+    fn emit(&self, event: Event) {
+        match event.severity {
+            Severity::Normal => info!("{}", event.message),
+            Severity::Warning => warn!("{}", event.message),
+        }
+        let mut unsent = self.unsent.borrow_mut();
+        unsent.push(event);
+        unsent.truncate(UNSENT_MAX);
+    }
+
+    /// Events are not repeated: the log and the status have the same facts.
+    async fn send(&self, owner: &Metadata, events: Vec<Event>) {
+        for event in events {
+            if let Err(error) = self.api.0.apply(&objects::event(owner, &event, clock())).await {
+                return warn!(%error, "cannot write an event");
+            }
+        }
     }
 }
 
@@ -193,14 +243,4 @@ fn note(change: &watch::Sender<Change>, line: &str) {
         }
         _ => {}
     });
-}
-
-/// As `smrcloud descriptor --full` prints it, but without a command, whose variables may be secret.
-fn descriptor(record: &Record) -> Value {
-    let mut descriptor = json!(record.descriptor);
-    descriptor["command_bytes_max"] = record.blueprint.command_bytes_max().into();
-    if let Application::Builtin(_) = record.blueprint.application {
-        descriptor["application"] = json!(record.blueprint.application);
-    }
-    descriptor
 }

@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 use smr_cloud::Record;
 use smr_cloud::provider::kubernetes::Kubectl;
+use smr_cloud::restore::{self, at_places_of};
 use smr_plan::planner::PLACES_MAX;
 use smr_plan::{
     Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, Problems, ServiceName,
 };
 
 use crate::resource::Spec;
+use crate::uploads::Uploaded;
 
 /// The sections that a spec may have. Others could name a command, a path or a host for the operator itself.
 const SECTIONS: [&str; 6] = ["application", "wish", "protocol", "scheduler", "access", "settings"];
@@ -137,13 +139,52 @@ fn check_pod(pod: &Value) -> Result<(), String> {
 }
 
 pub(crate) fn plan(text: &str, record: Option<&Record>, program: Atomicity) -> Result<Blueprint, String> {
+    plan_parsed(&parse(text)?, text, record, program)
+}
+
+/// The service of a backup, at the places of the description.
+pub(crate) fn plan_restore(
+    text: &str,
+    Uploaded { backup, builds, .. }: &Uploaded,
+) -> Result<Blueprint, String> {
+    let mut description = parse(text)?;
+    description.keep_group_of(&backup.record().blueprint);
+    // The scheduler of the backup counts, so the plan need not know the program.
+    let described = plan_parsed(&description, text, None, Atomicity::Atomic)?;
+    let placed = at_places_of(&restore::blueprint(backup, &described.name), &described);
+    let mut placed = placed.map_err(|contradiction| contradiction.to_string())?;
+    if builds.is_empty() {
+        (placed.application, placed.programs) = (described.application, described.programs);
+    }
+    Ok(placed)
+}
+
+/// The warning for a change that reaches no existing claim.
+pub(crate) fn storage_warning(before: &Blueprint, after: &Blueprint) -> Option<String> {
+    let storage = |blueprint: &Blueprint| {
+        blueprint.place_of(0)?.cluster().map(|cluster| (cluster.storage_bytes, cluster.storage_class.clone()))
+    };
+    let warning =
+        "`storage` and `storage_class` apply only to new claims: enlarge the others with `kubectl edit pvc`";
+    (storage(before) != storage(after)).then(|| warning.to_owned())
+}
+
+fn parse(text: &str) -> Result<Description, String> {
     let builtins = Vec::from_iter(smr_app::builtin::registry().iter().map(|builtin| builtin.name));
     let description = Description::parse(text, "", &builtins).map_err(|problems| words(&problems))?;
     match &description.application {
-        Application::Builtin(_) => {}
-        Application::Command(commands) if commands.builds.len() == 1 => {}
-        _ => return Err("a resource runs one `builtin` or one `command`".to_owned()),
+        Application::Builtin(_) => Ok(description),
+        Application::Command(commands) if commands.builds.len() == 1 => Ok(description),
+        _ => Err("a resource runs one `builtin` or one `command`".to_owned()),
     }
+}
+
+fn plan_parsed(
+    description: &Description,
+    text: &str,
+    record: Option<&Record>,
+    program: Atomicity,
+) -> Result<Blueprint, String> {
     let existing = |record: &Record| Existing {
         blueprint: record.wanted_blueprint().clone(),
         drained: record.drained.clone(),
@@ -155,7 +196,7 @@ pub(crate) fn plan(text: &str, record: Option<&Record>, program: Atomicity) -> R
         program,
         ..Facts::default()
     };
-    smr_plan::plan(&description, &facts).map_err(|refusal| words(&refusal.problem("", text).into()))
+    smr_plan::plan(description, &facts).map_err(|refusal| words(&refusal.problem("", text).into()))
 }
 
 /// Without the lines of the description, which the user has never seen. Each place repeats its errors.
@@ -165,10 +206,10 @@ fn words(problems: &Problems) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn planned(zones: &[&str], mut spec: Value) -> Result<Blueprint, String> {
+    pub(crate) fn planned(zones: &[&str], mut spec: Value) -> Result<Blueprint, String> {
         spec["image"] = "i:1".into();
         let kubectl = Kubectl { context: "here".to_owned(), namespace: "shop".to_owned() };
         let (name, zones) =
@@ -206,6 +247,14 @@ mod tests {
             [check_room(&three, &four, &nodes(4)), check_room(&three, &three, &nodes(2))],
             [Ok(()), Ok(())]
         );
+    }
+
+    #[test]
+    fn another_size_of_claims_gives_a_warning() {
+        let [small, large] = ["10Gi", "20Gi"].map(|size| {
+            planned(&[], json!({ "application": { "builtin": "kv" }, "storage": size })).unwrap()
+        });
+        assert!(storage_warning(&small, &large).is_some() && storage_warning(&large, &large).is_none());
     }
 
     #[test]

@@ -2,8 +2,9 @@
 //! description, and leaves the rest to `cloud`, as the command line does.
 //!
 //! ```text
-//!   list the resources --> a controller for each:  resource --> description --> program --> apply
-//!                                                  supervisor --> status of the resource, descriptor
+//!   a controller for each resource:  spec --> description --> program --> restore, apply --> record
+//!                                    record and listed objects --> objects to write, replicas to replace
+//!                                    supervisor --> status, events
 //! ```
 //!
 //! The administrator's keys are on the volume of its pod, so it needs no election. It executes no program of
@@ -18,26 +19,44 @@ mod change;
 mod controller;
 mod description;
 mod manifests;
+mod monitor;
+mod objects;
+mod repair;
 mod resource;
+mod service;
 mod status;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use serde_json::Value;
 use smr_cloud::Home;
-use smr_cloud::provider::kubernetes::Kubectl;
+use smr_cloud::provider::kubernetes::{Kubectl, KubectlError, delete_earlier_trials};
+use smr_node::monitoring::{Endpoint, MonitoringAddress};
 use tokio::sync::watch;
-use tokio::time::sleep;
-use tracing::{info, warn};
+use tokio::time::{sleep, timeout};
+use tracing::info;
 
-use api::Api;
-pub use manifests::Manifests;
+use api::{Api, Hold, LastError};
+use controller::Listed;
+pub use manifests::{DEFINITION, Manifests};
+use monitor::Monitor;
 use resource::Resource;
+use status::words;
+pub use uploads::{Upload, Uploads};
 
 /// Between two lists. Health comes from the replicas, so only changes of resources wait for this.
 const LIST_EVERY: Duration = Duration::from_secs(2);
+
+/// Between two lists of the objects, which are many more.
+const OBJECTS_EVERY: Duration = Duration::from_secs(6);
+
+/// Kubernetes kills a pod 30 s after it has asked it to stop.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(25);
 
 struct Running {
     uid: String,
@@ -46,28 +65,74 @@ struct Running {
     thread: JoinHandle<()>,
 }
 
-/// Runs a controller for each resource, without end. Services continue while the API server is away.
+/// Runs a controller for each resource, until `stopped`. Services continue without the operator, and without
+/// the API server.
 ///
 /// # Errors
 /// The system refuses a thread.
-pub async fn operate(home: Home, kubectl: Kubectl) -> io::Result<()> {
-    let (api, mut running, mut last_error) = (Api(kubectl), BTreeMap::new(), None);
-    change::remove_scratch(&home);
+pub async fn operate(
+    home: Home,
+    kubectl: Kubectl,
+    monitoring: MonitoringAddress,
+    stopped: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let (api, monitor, objects) = (Api(kubectl), Arc::new(Monitor::new()), watch::Sender::default());
+    let _endpoint = Endpoint::start(monitoring, None, monitor.clone()).await;
     info!(namespace = api.0.namespace, "the operator begins");
+    // It outlives the lists: without it, each controller would begin to undo its attempt.
+    let mut running = BTreeMap::new();
+    tokio::select! {
+        result = list_resources(&mut running, &home, &api, objects.subscribe(), &monitor) => result?,
+        () = list_objects(&api, &objects) => {}
+        () = stopped => {}
+    }
+    let releasing = async {
+        let mut last_error = LastError::default();
+        while last_error.note(release_namespace(&api).await, "cannot check the finalizers").is_none() {
+            sleep(LIST_EVERY).await;
+        }
+    };
+    let _ = timeout(RELEASE_TIMEOUT, releasing).await;
+    Ok(())
+}
+
+async fn list_resources(
+    running: &mut BTreeMap<String, Running>,
+    home: &Home,
+    api: &Api,
+    objects: Listed,
+    monitor: &Monitor,
+) -> io::Result<()> {
+    let mut last_error = LastError::default();
+    change::remove_scratch(home);
+    last_error.note(delete_earlier_trials(&api.0).await, "cannot delete the Jobs of the previous operator");
     loop {
-        match api.resources().await {
-            Ok(resources) => {
-                last_error = None;
-                follow(&mut running, resources, &home, &api)?;
-            }
-            Err(error) if last_error.as_ref() == Some(&error) => {}
-            Err(error) => {
-                warn!(%error, "cannot list the resources");
-                last_error = Some(error);
-            }
+        let resources = api.resources().await;
+        monitor.listed(resources.clone().map_err(words));
+        if let Some(resources) = last_error.note(resources, "cannot list the resources") {
+            follow(running, resources, home, api, &objects)?;
         }
         sleep(LIST_EVERY).await;
     }
+}
+
+/// After an error the list is empty. Each controller then lists the objects itself, and reports the error.
+async fn list_objects(api: &Api, objects: &watch::Sender<Arc<[Value]>>) {
+    loop {
+        objects.send_replace(api.objects().await.unwrap_or_default().into());
+        sleep(OBJECTS_EVERY).await;
+    }
+}
+
+/// A deleted namespace gets no further operator, so this one removes the finalizers. It still has its rights,
+/// because Kubernetes deletes the pods of a namespace before all other objects (KEP-5080).
+async fn release_namespace(api: &Api) -> Result<(), KubectlError> {
+    if api.is_namespace_deleted().await? {
+        for resource in api.resources().await?.iter().filter(|resource| resource.has_finalizer()) {
+            api.hold(&resource.metadata, Hold::Released).await?;
+        }
+    }
+    Ok(())
 }
 
 /// A name has one controller at a time, also if its resource was deleted and created again.
@@ -76,6 +141,7 @@ fn follow(
     resources: Vec<Resource>,
     home: &Home,
     api: &Api,
+    objects: &Listed,
 ) -> io::Result<()> {
     running.retain(|_, controller| !controller.thread.is_finished());
     for controller in running.values_mut() {
@@ -87,7 +153,7 @@ fn follow(
             controller.resource.iter().for_each(|sender| drop(sender.send_replace(resource.clone())));
         } else {
             let (sender, receiver) = watch::channel(resource);
-            let thread = controller::spawn(home.clone(), api.clone(), receiver)?;
+            let thread = controller::spawn(home.clone(), api.clone(), objects.clone(), receiver)?;
             running.insert(name, Running { uid, resource: Some(sender), thread });
         }
     }

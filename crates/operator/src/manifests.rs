@@ -2,10 +2,14 @@
 
 use serde_json::Value;
 
+/// The definition of the resource. It is the same for all namespaces, so it has no value of theirs.
+pub const DEFINITION: &str = include_str!("../definition.yaml");
+
 const TEXT: &str = include_str!("../manifests.yaml");
 
+/// The objects of one namespace's operator.
 pub struct Manifests<'a> {
-    /// Of the operator, and of the services whose spec names none.
+    /// Of the operator, and of new services whose spec names none.
     pub image: &'a str,
     pub namespace: &'a str,
     /// For the operator's volume. `None`: the default of the cluster.

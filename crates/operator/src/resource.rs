@@ -1,10 +1,13 @@
-//! A `ReplicatedService`, as `manifests.yaml` defines it.
+//! A `ReplicatedService`, as `definition.yaml` defines it.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use smr_cloud::provider::Remains;
 
 use crate::status::Status;
+
+/// The name of the objects in `manifests.yaml`.
+pub(crate) const OPERATOR: &str = "smrcloud-operator";
 
 /// Keeps a deleted resource until its service has stopped.
 pub(crate) const FINALIZER: &str = "smrcloud.com/stop";
@@ -23,6 +26,7 @@ pub(crate) struct Resource {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Metadata {
     pub(crate) name: String,
+    pub(crate) namespace: String,
     pub(crate) uid: String,
     pub(crate) resource_version: String,
     /// Grows with each change of the spec.
@@ -34,7 +38,9 @@ pub(crate) struct Metadata {
 /// Its keys are spelt as in a description, so that errors name them.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Spec {
-    pub(crate) image: String,
+    /// `None`: the image that the service has, and for a new one that of the operator.
+    pub(crate) image: Option<String>,
+    pub(crate) restore: Option<Restore>,
     /// The zone labels of the nodes. Empty: those that the cluster has.
     #[serde(default)]
     pub(crate) zones: Vec<String>,
@@ -42,6 +48,19 @@ pub(crate) struct Spec {
     pub(crate) may_survive_less: bool,
     #[serde(flatten)]
     pub(crate) described: Map<String, Value>,
+}
+
+/// A service that does not exist yet begins with an uploaded backup.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(crate) struct Restore {
+    pub(crate) key: Key,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Key {
+    New,
+    Same,
 }
 
 impl Resource {

@@ -18,6 +18,9 @@ pub(crate) struct Manifests {
     /// For the operator's volume. Default: that of the cluster.
     #[arg(long, value_name = "NAME")]
     storage_class: Option<String>,
+    /// Leave out the definition of the resource, which all namespaces share. Use this to remove an operator.
+    #[arg(long)]
+    without_definition: bool,
 }
 
 #[derive(Serialize)]
@@ -28,7 +31,9 @@ struct Printed {
 impl Manifests {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let (image, namespace, storage_class) = (&self.image, &self.namespace, self.storage_class.as_deref());
-        let yaml = smr_operator::Manifests { image, namespace, storage_class }.text();
+        let definition = if self.without_definition { "" } else { smr_operator::DEFINITION };
+        let yaml =
+            definition.to_owned() + &smr_operator::Manifests { image, namespace, storage_class }.text();
         output.result(&Printed { yaml }, |printed| printed.yaml.trim_end().to_owned())?;
         Ok(ExitCode::SUCCESS)
     }

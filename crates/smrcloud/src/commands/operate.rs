@@ -4,10 +4,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_cloud::provider::kubernetes::Kubectl;
+use smr_node::monitoring::MonitoringAddress;
 
 use crate::output::{Output, Trouble};
 use crate::services;
-use crate::stop::Stop;
+use crate::stop::stopped;
 
 #[derive(Args)]
 pub(crate) struct Operate {
@@ -16,17 +17,19 @@ pub(crate) struct Operate {
     context: String,
     #[arg(long)]
     namespace: String,
+    /// Where the probes and metrics of the operator listen.
+    #[arg(long, value_name = "ADDRESS", default_value = "off")]
+    metrics: MonitoringAddress,
 }
 
 impl Operate {
     pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
-        let (home, Operate { context, namespace }) = (services::home()?, self);
+        let (home, Operate { context, namespace, metrics }) = (services::home()?, self);
         smr_node::files::private_dir(home.path()).map_err(Trouble::new)?;
         smr_node::log::begin(&home.path().join("operator.log"));
-        let operating = smr_operator::operate(home, Kubectl { context, namespace });
         // After a signal the services continue, and the next operator repeats an interrupted change.
-        let ended = services::runtime()?.block_on(async { Stop::listen().unless_asked(operating).await });
-        ended.transpose().map_err(Trouble::new)?;
+        let operating = smr_operator::operate(home, Kubectl { context, namespace }, metrics, stopped());
+        services::runtime()?.block_on(operating).map_err(Trouble::new)?;
         Ok(ExitCode::SUCCESS)
     }
 }

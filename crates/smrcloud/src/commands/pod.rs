@@ -1,4 +1,4 @@
-//! `smrcloud pod`: the work of a short-lived pod. Its image may lack a shell.
+//! `smrcloud pod`: the work that `kubectl exec` gives a pod. Its image may lack a shell.
 
 use std::fs::OpenOptions;
 use std::io::{self, stdin, stdout};
@@ -9,6 +9,7 @@ use std::process::{Command, ExitCode};
 
 use clap::{Args, Subcommand};
 use smr_cloud::hand_over;
+use smr_operator::{Upload, Uploads};
 
 use super::plan;
 use crate::output::{Channel, Output, Trouble};
@@ -29,6 +30,10 @@ enum Verb {
     Run { words: Vec<String> },
     /// Print the program of the description on standard input.
     HandOver,
+    /// Store the backup on standard input, from which the operator restores a service.
+    ReceiveBackup { service: String },
+    /// Store the passphrase of that backup.
+    ReceivePassphrase { service: String },
 }
 
 impl Pod {
@@ -38,6 +43,8 @@ impl Pod {
             Verb::Run { words } => {
                 return Err(Trouble::new(format!("cannot run the program: {}", run(&words))));
             }
+            Verb::ReceiveBackup { service } => receive(&service, Upload::Backup)?,
+            Verb::ReceivePassphrase { service } => receive(&service, Upload::Passphrase)?,
             Verb::HandOver => {
                 let scratch = smr_cloud::private_temporary().tempdir().map_err(Trouble::new)?;
                 let (blueprint, options) = (plan::blueprint(Path::new("-"))?, services::options(".")?);
@@ -49,6 +56,13 @@ impl Pod {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn receive(service: &str, upload: Upload) -> Result<(), Trouble> {
+    let uploads = Uploads { home: &services::home()?, service: &services::name(service)? };
+    uploads
+        .receive(upload, stdin().lock())
+        .map_err(|error| Trouble::new(format!("cannot store the file: {error}")))
 }
 
 /// Becomes the program, or returns why not.

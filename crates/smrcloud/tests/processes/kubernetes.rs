@@ -5,6 +5,7 @@ mod drill;
 mod linked;
 mod offer;
 mod operator;
+mod reconciling;
 mod store;
 
 use cluster::Cluster;

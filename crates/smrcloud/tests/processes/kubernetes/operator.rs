@@ -9,11 +9,11 @@ pub(super) fn fetch(name: &str) -> String {
     format!(r"kubectl get configmap {name}-descriptor -o jsonpath='{{.data.descriptor\.json}}' >{name}.json")
 }
 
-fn condition(kind: &str) -> String {
+pub(super) fn condition(kind: &str) -> String {
     format!(r#"kubectl get smr/kv -o jsonpath='{{.status.conditions[?(@.type=="{kind}")]}}'"#)
 }
 
-fn change(cluster: &Cluster, spec: &str) {
+pub(super) fn change(cluster: &Cluster, spec: &str) {
     cluster.run(&format!("kubectl patch smr/kv --type merge --patch 'spec: {spec}'"));
 }
 

@@ -1,0 +1,132 @@
+//! The files from which a service is restored. They wait on the operator's volume under the name of the
+//! service, so a spec names no path, and cannot take the backup of another service.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use smr_cloud::Home;
+use smr_cloud::restore::{Backup, Build};
+use smr_node::files::private_dir;
+use smr_plan::ServiceName;
+use tempfile::NamedTempFile;
+
+use crate::resource::{Key, OPERATOR};
+use crate::status::{Stage, refused, words};
+
+pub struct Uploads<'a> {
+    pub home: &'a Home,
+    pub service: &'a ServiceName,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Upload {
+    Backup,
+    Passphrase,
+}
+
+/// A verified backup.
+pub(crate) struct Uploaded {
+    pub(crate) backup: Backup,
+    pub(crate) builds: Vec<Build>,
+    /// Set if the service keeps its key.
+    pub(crate) passphrase: Option<String>,
+}
+
+impl Uploads<'_> {
+    /// Stores a file. The operator sees it only when it is complete.
+    ///
+    /// # Errors
+    /// The input is empty, or the volume cannot be written.
+    pub fn receive(&self, upload: Upload, mut input: impl Read) -> io::Result<()> {
+        private_dir(&self.dir()).map_err(io::Error::other)?;
+        let mut file = NamedTempFile::new_in(self.dir())?;
+        if io::copy(&mut input, &mut file)? == 0 {
+            return Err(io::Error::other("the input is empty: `kubectl exec` passes it only with `-i`"));
+        }
+        file.as_file().sync_all()?;
+        file.persist(self.path(upload))?;
+        Ok(())
+    }
+
+    pub(crate) fn has(&self, upload: Upload) -> bool {
+        self.path(upload).exists()
+    }
+
+    /// Changes with each upload.
+    pub(crate) fn modified(&self) -> Option<SystemTime> {
+        self.dir().metadata().ok()?.modified().ok()
+    }
+
+    pub(crate) fn read(&self, key: Key) -> Result<Uploaded, Stage> {
+        let file = self.open(Upload::Backup)?;
+        let passphrase = (key == Key::Same).then(|| self.passphrase()).transpose()?;
+        let (backup, builds) =
+            Backup::read_with_program(&self.path(Upload::Backup), file, self.home).map_err(refused)?;
+        if let Some(passphrase) = &passphrase
+            && backup.administrator(passphrase).map_err(refused)?.is_none()
+        {
+            return Err(refused("the backup has no keys: restore it with `key: new`"));
+        }
+        Ok(Uploaded { backup, builds, passphrase })
+    }
+
+    pub(crate) fn remove(&self) -> Result<(), String> {
+        fs::remove_dir_all(self.dir()).map_err(|error| format!("cannot delete the restored backup: {error}"))
+    }
+
+    fn passphrase(&self) -> Result<String, Stage> {
+        let text = io::read_to_string(self.open(Upload::Passphrase)?)
+            .map_err(|error| refused(format!("cannot read the passphrase: {error}")))?;
+        Ok(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
+    }
+
+    fn open(&self, upload: Upload) -> Result<File, Stage> {
+        let (name, service) = (upload.name(), self.service);
+        File::open(self.path(upload)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => Stage::Applying(format!(
+                "the restore waits for `kubectl exec -i {OPERATOR}-0 -- /program pod receive-{name} {service} <FILE`"
+            )),
+            _ => words(error).into(),
+        })
+    }
+
+    fn path(&self, upload: Upload) -> PathBuf {
+        self.dir().join(upload.name())
+    }
+
+    fn dir(&self) -> PathBuf {
+        self.home.path().join("uploads").join(self.service.as_str())
+    }
+}
+
+impl Upload {
+    fn name(self) -> &'static str {
+        match self {
+            Upload::Backup => "backup",
+            Upload::Passphrase => "passphrase",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_waits_for_each_file_and_refuses_a_wrong_one() {
+        let dir = smr_cloud::private_temporary().tempdir().unwrap();
+        let uploads =
+            Uploads { home: &Home::at(dir.path().to_owned()), service: &ServiceName::new("kv").unwrap() };
+        for (upload, awaited) in
+            [(Upload::Backup, "receive-backup kv"), (Upload::Passphrase, "receive-passphrase kv")]
+        {
+            assert!(uploads.receive(upload, io::empty()).is_err());
+            assert!(matches!(uploads.read(Key::Same), Err(Stage::Applying(line)) if line.contains(awaited)));
+            uploads.receive(upload, &b"a b \r\n"[..]).unwrap();
+        }
+        assert_eq!(uploads.passphrase().unwrap(), "a b ");
+        assert!(matches!(uploads.read(Key::Same), Err(Stage::Refused(_))));
+    }
+}

@@ -1,0 +1,101 @@
+//! The operator while objects, claims and namespaces are deleted, and its restores.
+
+use super::cluster::Cluster;
+use super::operator::{change, condition, fetch};
+
+const IN_OPERATOR: &str = "kubectl exec -i smrcloud-operator-0 -- /program";
+
+/// Creates a `kv` of three replicas, which share a node.
+fn create(cluster: &Cluster, name: &str, more: &str) {
+    let spec = "application: {builtin: kv}, wish: {faults: 1, against: crash}, on_delete: erase, \
+                pod: {spec: {affinity: {$patch: delete}}}";
+    let head = "apiVersion: smrcloud.com/v1alpha1\nkind: ReplicatedService";
+    cluster.write("new.yaml", &format!("{head}\nmetadata: {{name: {name}}}\nspec: {{{spec}, {more}}}"));
+    cluster.run("kubectl apply -f new.yaml");
+}
+
+/// A cluster with a LimitRange, and with a `kv` in which `a` is 1.
+fn with_kv() -> Cluster {
+    let cluster = Cluster::up(1, 77);
+    let range = "{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
+                 spec: {limits: [{type: Container, min: {cpu: 10m, memory: 16Mi}}]}}";
+    cluster.run(&format!("echo '{range}' | kubectl apply -f -"));
+    cluster.install_operator();
+    create(&cluster, "kv", "");
+    cluster.await_ready("kv");
+    cluster.run(&format!("{}; smrcloud call kv.json put a 1", fetch("kv")));
+    cluster
+}
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_a_service_outlasts_all_its_objects_and_ends_with_its_namespace() {
+    let cluster = with_kv();
+    let other = "smrcloud manifests --image none --namespace default --without-definition >other.yaml";
+    cluster.run(&format!(
+        "{other}; kubectl -n default apply -f other.yaml; kubectl -n default delete -f other.yaml"
+    ));
+
+    cluster.step("delete the objects");
+    let objects = "statefulsets,services,pdb,configmaps -l app.kubernetes.io/managed-by=smrcloud";
+    let listed = format!("kubectl get {objects} -o name");
+    cluster.until(&listed, "smrcloud-supervisor-kv");
+    let before = cluster.run(&listed);
+    cluster.run(&format!("kubectl delete {objects} --cascade orphan --wait=false"));
+    cluster.until("kubectl events --for smr/kv | grep -c 'the StatefulSet .* was missing'", "3");
+    cluster.until(&listed, &before);
+    cluster.await_ready("kv");
+
+    cluster.step("read the metrics");
+    let metrics = |path| format!("kubectl get --raw /api/v1/namespaces/shop/{path}/proxy/metrics");
+    cluster.until(&metrics("services/smrcloud-supervisor-kv:metrics"), r#"verdict="healthy"} 1"#);
+    cluster.until(&metrics("pods/smrcloud-operator-0:9464"), r#"{service="kv",condition="Ready"} 1"#);
+
+    cluster.step("delete all claims");
+    let claims = "pvc -l smrcloud.com/service=kv";
+    cluster.run(&format!("kubectl delete {claims} --wait=false"));
+    let budgets = "kubectl get pdb -o jsonpath='[{..minAvailable}]'";
+    cluster.until(&condition("Ready"), "ClaimDeleted");
+    assert!(cluster.run(budgets).contains('3'));
+    cluster.until(budgets, "[2]");
+    cluster.await_ready("kv");
+    assert!(!cluster.run(&format!("kubectl get {claims}")).contains("Terminating"));
+    cluster.until("smrcloud call kv.json get a", "1");
+
+    cluster.step("delete the namespace of a wrong spec");
+    change(&cluster, "{cores: many}");
+    cluster.until(&condition("Stalled"), "True");
+    cluster.run("kubectl delete namespace shop --timeout 3m");
+}
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_a_resource_begins_with_a_backup_under_a_new_key_or_the_same() {
+    let cluster = with_kv();
+    cluster.run(&format!(
+        "echo secret | {IN_OPERATOR} backup kv - --with-keys --passphrase-file /dev/stdin >kv.backup"
+    ));
+    cluster.run("smrcloud call kv.json put a 2; kubectl delete smr/kv --timeout 3m");
+
+    cluster.step("under a new key");
+    create(&cluster, "copy", "restore: {}");
+    cluster.until("kubectl get smr/copy -o wide", "receive-backup copy");
+    cluster.run(&format!("{IN_OPERATOR} pod receive-backup copy <kv.backup"));
+    cluster.await_ready("copy");
+    assert_eq!(cluster.run(&format!("{}; smrcloud call copy.json get a", fetch("copy"))), "1");
+
+    cluster.step("under the same key");
+    create(&cluster, "kv", "restore: {key: same}");
+    cluster.run(&format!("{IN_OPERATOR} pod receive-backup kv <kv.backup"));
+    cluster.run(&format!("echo wrong | {IN_OPERATOR} pod receive-passphrase kv"));
+    cluster.until(&condition("Stalled"), "passphrase");
+    cluster.run(&format!("echo secret | {IN_OPERATOR} pod receive-passphrase kv"));
+    cluster.await_ready("kv");
+    assert_eq!(cluster.run("smrcloud call kv.json get a"), "1");
+
+    cluster.step("an existing service keeps its data");
+    cluster.run(&format!("smrcloud call kv.json put a 3; {IN_OPERATOR} pod receive-backup kv <kv.backup"));
+    change(&cluster, "{restore: {key: new}}");
+    cluster.until("kubectl get smr/kv -o jsonpath={.status.warnings}", "backup is not used");
+    assert_eq!(cluster.run(&format!("{}; smrcloud call kv.json get a", fetch("kv"))), "3");
+}
