@@ -9,41 +9,11 @@ use std::path::{Path, PathBuf};
 
 use imports::Imports;
 
-/// Floor of each crate; a crate may depend on lower floors only.
-const FLOORS: &[(&str, u32)] = &[
-    ("mutate", 0),
-    ("stored", 0),
-    ("proto", 0),
-    ("uds", 1),
-    ("crypto", 1),
-    ("store", 1),
-    ("transport", 2),
-    ("wire", 2),
-    ("docker", 2),
-    ("consensus", 3),
-    ("app", 3),
-    ("client", 3),
-    ("replica", 4),
-    ("commands", 4),
-    ("serial", 4),
-    ("predict", 4),
-    ("ledger", 4),
-    ("node", 5),
-    ("sim", 5),
-    ("plan", 5),
-    ("remote", 5),
-    ("trial", 5),
-    ("fuzz", 6),
-    ("bench", 7),
-    ("gateway", 7),
-    ("smr", 7),
-    ("cloud", 7),
-    ("admin", 8),
-    ("offer", 9),
-    ("operator", 9),
-    ("smrcloud", 10),
-    ("xtask", 10),
-];
+const ARCHITECTURE: &str = include_str!("../../../docs/internals/architecture.md");
+
+/// The size of one screen.
+const MAP_LINES_MAX: usize = 40;
+const MAP_COLUMNS_MAX: usize = 120;
 
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later
 /// layers.
@@ -105,6 +75,25 @@ const EDGES: &[&str] = &[
     "mutate/src/runs",
 ];
 
+fn code_map() -> &'static str {
+    ARCHITECTURE
+        .split("\n## ")
+        .find_map(|section| section.strip_prefix("Code map\n"))
+        .expect("a code map")
+        .trim()
+}
+
+/// The floor of each crate in the code map. A crate may depend on lower floors only.
+fn floors() -> BTreeMap<&'static str, u32> {
+    let entry =
+        |row: &'static str| Some((row.split('`').nth(1)?, row.split('|').nth(1)?.trim().parse().ok()?));
+    code_map()
+        .lines()
+        .skip(2)
+        .map(|row| entry(row).unwrap_or_else(|| panic!("no floor and crate: {row}")))
+        .collect()
+}
+
 fn crates() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("beside the other crates").to_path_buf()
 }
@@ -162,9 +151,18 @@ fn code_after_an_item_for_tests_is_read() {
 }
 
 #[test]
+fn the_code_map_fits_one_screen() {
+    assert!(code_map().lines().count() <= MAP_LINES_MAX, "the code map has more than {MAP_LINES_MAX} lines");
+    for row in code_map().lines() {
+        let targets: usize = row.split("](").skip(1).filter_map(|link| link.find(')')).sum();
+        assert!(row.len() - targets <= MAP_COLUMNS_MAX, "more than {MAP_COLUMNS_MAX} columns: {row}");
+    }
+}
+
+#[test]
 fn a_library_is_listed_as_stable_or_marked_as_internal() {
     let page = read(&crates().join("../docs/stability.md"));
-    for (name, _) in FLOORS {
+    for name in floors().into_keys() {
         let Ok(root) = fs::read_to_string(crates().join(name).join("src/lib.rs")) else { continue };
         let is_listed = page.contains(&format!("(../crates/{name}/src/lib.rs)"));
         assert_ne!(is_listed, root.contains("//! **Internal to SMRCloud**"), "{name}");
@@ -173,12 +171,13 @@ fn a_library_is_listed_as_stable_or_marked_as_internal() {
 
 #[test]
 fn every_crate_stands_on_a_floor_and_imports_point_down() {
-    let floors: BTreeMap<&str, u32> = FLOORS.iter().copied().collect();
+    let floors = floors();
     let mut seen = 0;
     for entry in fs::read_dir(crates()).expect("the crates") {
         let path = entry.expect("a readable entry").path();
         let name = path.file_name().and_then(|n| n.to_str()).expect("a name").to_string();
-        let floor = *floors.get(name.as_str()).unwrap_or_else(|| panic!("crate {name} has no floor"));
+        let floor =
+            *floors.get(name.as_str()).unwrap_or_else(|| panic!("crate {name} is not in the code map"));
         let manifest = read(&path.join("Cargo.toml"));
         for dependency in own_dependencies(&manifest, |section| section.ends_with("dependencies")) {
             // For its tests a crate may ask itself for more features.
@@ -191,12 +190,12 @@ fn every_crate_stands_on_a_floor_and_imports_point_down() {
         }
         seen += 1;
     }
-    assert_eq!(seen, FLOORS.len(), "a crate of the plan is missing");
+    assert_eq!(seen, floors.len(), "a crate of the code map is missing");
 }
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    for (name, _) in FLOORS {
+    for name in floors().into_keys() {
         let imports = Imports::of(&crates().join(name).join("src"));
         let circles = imports.in_circles();
         assert!(circles.is_empty(), "in {name}, these imports form a circle:\n{}", circles.join("\n"));
@@ -264,7 +263,7 @@ fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
 fn below_the_edge_nothing_names_a_thread_a_socket_or_a_clock() {
     let names = ["std::thread", "std::net", "std::time::Instant", "SystemTime", "tokio::", "std::fs"];
     let mut checked = 0;
-    for (name, _) in FLOORS.iter().filter(|(_, floor)| *floor <= 4) {
+    for (name, _) in floors().into_iter().filter(|(_, floor)| *floor < floors()["node"]) {
         let mut files = Vec::new();
         sources(&crates().join(name).join("src"), &mut files);
         for file in files {
@@ -287,7 +286,7 @@ fn below_the_edge_nothing_names_a_thread_a_socket_or_a_clock() {
 #[test]
 fn only_the_simulated_edge_signs_with_a_hash() {
     let mut named = 0;
-    for (name, _) in FLOORS {
+    for name in floors().into_keys() {
         let mut files = Vec::new();
         sources(&crates().join(name), &mut files);
         for file in files.iter().filter(|file| read(file).contains("Verifier::simulated(")) {
@@ -303,7 +302,7 @@ fn only_the_simulated_edge_signs_with_a_hash() {
 
 #[test]
 fn only_the_edges_step_a_replica() {
-    for (name, _) in FLOORS.iter().filter(|(name, _)| !["node", "sim", "replica"].contains(name)) {
+    for name in floors().into_keys().filter(|name| !["node", "sim", "replica"].contains(name)) {
         let mut files = Vec::new();
         sources(&crates().join(name).join("src"), &mut files);
         for file in files {
