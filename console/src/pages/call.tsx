@@ -8,7 +8,7 @@ import { useAction, useIdentity, useRoute } from "../hooks";
 import { Busy, Card, Code, Command, Field, Form, Loading, Select, Trouble } from "../parts";
 import { SNIPPETS } from "../snippets";
 import { readWords, shell, span } from "../words";
-import type { Props } from "./service";
+import type { Props } from "./tab";
 
 interface Descriptor {
   service: string;

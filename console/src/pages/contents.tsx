@@ -6,7 +6,7 @@ import type { Schema } from "../api";
 import { useIdentity, useRoute } from "../hooks";
 import { Card, Choice, Command, Empty, Field, Form, Loading, Select, Table } from "../parts";
 import { bytes, moment, number } from "../words";
-import type { Props } from "./service";
+import type { Props } from "./tab";
 
 const LOG_LINES = 300;
 

@@ -10,7 +10,7 @@ import { Busy, Card, Choice, Command, Field, Form, Loading, Title } from "../par
 import { capitalised, counted, HAZARDS, readBytes, readNumber } from "../words";
 import { Plan } from "./plan";
 import { archive, Program } from "./program";
-import type { Props } from "./service";
+import type { Props } from "./tab";
 
 /** Each has its key, its question, and an example. */
 const WISHES = [

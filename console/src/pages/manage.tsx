@@ -7,7 +7,7 @@ import { Change, Progress } from "../change";
 import { useAction, useIdentity, useRoute } from "../hooks";
 import { Badge, Busy, Card, Field, Loading, Table, Trouble } from "../parts";
 import { bytes, capitalised, moment } from "../words";
-import type { Props } from "./service";
+import type { Props } from "./tab";
 
 const PHASES = { running: "warn", succeeded: "good", failed: "bad" } as const;
 

@@ -5,7 +5,7 @@ import { Chart } from "../chart";
 import { Badge, Card, Empty, Table, type Tone } from "../parts";
 import { Picture } from "../picture";
 import { bytes, capitalised, condition, counted, HAZARDS, listed, number, sentence, span } from "../words";
-import type { Props } from "./service";
+import type { Props } from "./tab";
 import { standing } from "./services";
 
 /** For so long after its start, a replica is named as one that has returned. */

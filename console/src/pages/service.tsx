@@ -11,11 +11,6 @@ import { Manage, Releases } from "./manage";
 import { Overview } from "./overview";
 import { Standing } from "./services";
 
-export interface Props {
-  name: string;
-  details: Schema["Details"];
-}
-
 /** Each has its path, its name, the least role, and its part of the page. */
 const TABS = [
   ["", "Overview", "view", Overview],
