@@ -90,12 +90,15 @@
 //! - Pages are split and merged under the lock of the stripe, and a checkpoint names them. So all replicas
 //!   have the same pages, also after they have restored a checkpoint.
 
+mod batch;
 mod cell;
 mod chunk;
 mod contents;
 mod cut;
 mod differing;
 mod entry;
+mod events;
+mod head;
 mod held;
 mod journal;
 mod key;
@@ -111,6 +114,7 @@ mod run;
 mod scan;
 mod section;
 mod sequence;
+mod shown;
 mod stored;
 mod stream;
 mod stripes;
@@ -129,11 +133,14 @@ use std::sync::{Arc, Mutex};
 
 use stripes::Stripes;
 
+pub use batch::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
 pub use cell::{Cell, CellGuard, Counter};
 pub use chunk::{Chunk, PIECE_BYTES, RestoreError};
 pub use contents::{Contents, PageReader, contents, is_differing};
 pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
+pub(crate) use events::{Room, event_bytes, event_key};
+pub use events::{StreamOptions, is_event_key, stream_entry};
 pub(crate) use journal::Journal;
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;
@@ -141,14 +148,13 @@ pub use migration::{Batch, Converted, Converter, Migration, Unconverted};
 pub(crate) use migration_report::counted;
 pub use migration_report::{MigrationKind, MigrationReport};
 pub(crate) use migrator::Migrator;
-pub use migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX};
 pub(crate) use online::OnlineConversion;
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use sequence::Sequence;
-pub use stored::entry_name;
-pub(crate) use stored::{Stored, shown};
-pub(crate) use stream::{Room, event_bytes, event_key};
-pub use stream::{STREAMS_NEED_ATOMIC, Stream, StreamOptions, is_event_key, stream_entry};
+pub use shown::entry_name;
+pub(crate) use shown::shown;
+pub(crate) use stored::Stored;
+pub use stream::{STREAMS_NEED_ATOMIC, Stream};
 pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer::{Timer, TimerState};
@@ -170,7 +176,7 @@ pub const STRIPES: u32 = 16;
 pub struct State {
     tables: BTreeMap<String, Arc<Stripes>>,
     /// Each is also one of the `tables`.
-    streams: BTreeMap<String, Arc<stream::Shared>>,
+    streams: BTreeMap<String, Arc<events::Shared>>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.

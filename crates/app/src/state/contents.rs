@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::differing::DIFFERS;
-use super::{Chunk, cut, stream_entry};
+use super::{Chunk, head, stream_entry};
 
 /// Encoded values, by the name of their container and their encoded key.
 #[doc(hidden)]
@@ -52,8 +52,8 @@ impl PageReader {
     /// whole list.
     #[must_use]
     pub fn begin(chunks: &[Chunk]) -> Option<(PageReader, &[Chunk])> {
-        let (heads, pages) = cut::read(chunks).ok()?;
-        let counted = |head: cut::TableHead| {
+        let (heads, pages) = head::read(chunks).ok()?;
+        let counted = |head: head::TableHead| {
             (head.name, head.blocks.iter().flatten().copied().map(u64::from).sum::<u64>())
         };
         let reader = PageReader { containers: heads.into_iter().map(counted).collect(), at: 0 };

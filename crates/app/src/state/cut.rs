@@ -14,13 +14,14 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-use super::chunk::{Chunk, RestoreError};
+use smr_crypto::Digest;
+
+use super::chunk::Chunk;
 use super::page::Page;
 use super::section::Section;
-use super::stored::Stored;
+use super::stored::{Stored, head};
 use super::timer_pages::TimerPages;
 use super::tree::{Block, Tree};
-use borsh::{BorshDeserialize, BorshSerialize};
 
 /// Number of snapshots within which each unchanged page is hashed again. A smaller number detects memory
 /// errors earlier, but makes each snapshot hash more unchanged pages.
@@ -270,50 +271,10 @@ impl Cut {
     }
 }
 
-/// The description of a table in a checkpoint.
-#[derive(BorshSerialize, BorshDeserialize)]
-pub(super) struct TableHead {
-    pub(super) name: String,
-    /// For each stripe, the number of pages of each block.
-    pub(super) blocks: Vec<Vec<u32>>,
-}
-
-/// The first chunks of a state.
-pub(super) struct Head {
-    pub(super) tables: Vec<TableHead>,
-    /// The migrations that have run. A state without any has the bytes of earlier releases.
-    pub(super) record: Vec<String>,
-    /// Number of its chunks.
-    chunks: usize,
-}
-
-pub(super) fn head(Stored { tables, record }: &Stored) -> Vec<Chunk> {
-    let heads = tables.iter().map(|(name, trees)| TableHead {
-        name: name.to_string(),
-        blocks: trees.iter().map(Tree::blocks).collect(),
-    });
-    let heads: Vec<TableHead> = heads.collect();
-    let mut bytes = smr_wire::encode(&heads);
-    if !record.is_empty() {
-        smr_wire::encode_onto(&mut bytes, &record);
+impl Stored {
+    /// The digest of all pages. Blocks keep their parts of it for the next call or checkpoint.
+    pub(crate) fn digest(&self) -> Result<Digest, String> {
+        let sections = Cut::of_tables(self.clone(), 0).sections().map_err(|damaged| damaged.to_string())?;
+        Ok(Digest::of_value("SMRCLOUD-SWAPPED-V1", &Vec::from_iter(sections.iter().map(Section::digest))))
     }
-    Chunk::before_others(&bytes)
-}
-
-pub(super) fn read_head(chunks: &[Chunk]) -> Result<Head, RestoreError> {
-    let wrong = || RestoreError::new("it does not begin with what tables there are");
-    let (head, pages) = Chunk::split_others(chunks).ok_or_else(wrong)?;
-    let read = || {
-        let mut rest = &head[..];
-        let tables = Vec::deserialize(&mut rest)?;
-        let record = if rest.is_empty() { Vec::new() } else { borsh::from_slice(rest)? };
-        Ok(Head { tables, record, chunks: chunks.len() - pages.len() })
-    };
-    read().map_err(|error: std::io::Error| RestoreError::new(error.to_string()))
-}
-
-/// The descriptions of the tables, and the pages of all tables.
-pub(super) fn read(chunks: &[Chunk]) -> Result<(Vec<TableHead>, Vec<Arc<Page>>), RestoreError> {
-    let head = read_head(chunks)?;
-    Ok((head.tables, chunks[head.chunks..].iter().map(|chunk| Arc::clone(chunk.page())).collect()))
 }

@@ -9,21 +9,16 @@ use std::sync::Arc;
 
 use smr_wire::Timestamp;
 
-use super::differing::DIFFERS;
+use super::batch::up_to_a_batch;
 use super::migration::{Batch, Change, Converted, Converter, Migration, Unconverted};
 use super::migration_report::MigrationReport;
 use super::online::OnlineConversion;
-use super::stored::{Stored, entry_name, has_entries, untyped};
+use super::shown::entry_name;
+use super::stored::{Stored, has_entries, untyped};
 use super::stripes::Stripes;
 use super::tree::Tree;
 use super::value::{TOO_LONG, fits};
 use super::{State, record};
-
-/// Most entries of a batch. All replicas must have the same value.
-pub const BATCH_ENTRIES_MAX: usize = 256;
-
-/// A batch ends with the entry that reaches this many bytes. All replicas must have the same value.
-pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) struct Migrator {
     stored: Stored,
@@ -288,19 +283,4 @@ impl Conversion {
         self.batches += 1;
         (!entries.is_empty()).then_some(Batch { number: self.batches, time, entries, is_online: false })
     }
-}
-
-/// The first readable ones of `entries` that fit into a batch. It consumes no further one.
-pub(super) fn up_to_a_batch<'a>(
-    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    for (key, value) in entries.filter(|(_, value)| *value != DIFFERS).take(BATCH_ENTRIES_MAX) {
-        batch.push((key.to_vec(), value.to_vec()));
-        bytes += key.len() + value.len();
-        if bytes >= BATCH_BYTES_MAX {
-            break;
-        }
-    }
-    batch
 }

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::batch::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, up_to_a_batch};
 use super::differing::DIFFERS;
-use super::migrator::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, up_to_a_batch};
 use super::page::Page;
 use super::tree::{Block, Load, Tree};
 

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use smr_crypto::Digest;
 
 use super::chunk::{Chunk, RestoreError};
-use super::cut::{self, Cut, TableHead};
-use super::section::Section;
+use super::head::{self, TableHead};
 use super::stripes::{STRIPES_MAX, Stripes};
 use super::tree::Tree;
 
@@ -32,7 +31,7 @@ impl Stored {
         chunks: &[Chunk],
         declared: &BTreeMap<String, Arc<Stripes>>,
     ) -> Result<Stored, RestoreError> {
-        let (heads, pages) = cut::read(chunks)?;
+        let (heads, pages) = head::read(chunks)?;
         if !heads.is_sorted_by(|one, next| one.name < next.name) {
             return Err(RestoreError::new("its tables do not ascend"));
         }
@@ -51,20 +50,14 @@ impl Stored {
         if !rest.is_empty() {
             return Err(RestoreError::new("it has too many chunks"));
         }
-        Ok(Stored { tables, record: cut::read_head(chunks)?.record })
+        Ok(Stored { tables, record: head::read_head(chunks)?.record })
     }
 
     /// The chunks of a checkpoint. It hashes nothing.
     pub(crate) fn chunks(&self) -> Vec<Chunk> {
         let blocks = self.tables.values().flatten().flat_map(Tree::shared_blocks);
         let pages = blocks.flat_map(|block| block.pages()).map(Chunk::of_page);
-        cut::head(self).into_iter().chain(pages).collect()
-    }
-
-    /// The digest of all pages. Blocks keep their parts of it for the next call or checkpoint.
-    pub(crate) fn digest(&self) -> Result<Digest, String> {
-        let sections = Cut::of_tables(self.clone(), 0).sections().map_err(|damaged| damaged.to_string())?;
-        Ok(Digest::of_value("SMRCLOUD-SWAPPED-V1", &Vec::from_iter(sections.iter().map(Section::digest))))
+        head(self).into_iter().chain(pages).collect()
     }
 
     /// The digest of all entries, whichever pages they are in.
@@ -97,6 +90,19 @@ impl Stored {
     }
 }
 
+pub(super) fn head(Stored { tables, record }: &Stored) -> Vec<Chunk> {
+    let heads = tables.iter().map(|(name, trees)| TableHead {
+        name: name.to_string(),
+        blocks: trees.iter().map(Tree::blocks).collect(),
+    });
+    let heads: Vec<TableHead> = heads.collect();
+    let mut bytes = smr_wire::encode(&heads);
+    if !record.is_empty() {
+        smr_wire::encode_onto(&mut bytes, &record);
+    }
+    Chunk::before_others(&bytes)
+}
+
 pub(super) fn has_entries(trees: &[Tree]) -> bool {
     trees.iter().any(|tree| tree.load().entries > 0)
 }
@@ -106,22 +112,4 @@ pub(super) fn untyped(name: &str, stripes: usize) -> Result<Arc<Stripes>, Restor
     let count = u32::try_from(stripes).ok().filter(|count| (1..=STRIPES_MAX).contains(count));
     let count = count.ok_or_else(|| RestoreError::new(format!("table {name}: {stripes} stripes")))?;
     Ok(Arc::new(Stripes::new(name, count, |_, _| true)))
-}
-
-/// Most bytes of a key or a command in an error.
-const SHOWN_BYTES_MAX: usize = 80;
-
-/// A key or a command as an error shows it, in backticks.
-pub(crate) fn shown(bytes: &[u8]) -> String {
-    let (start, rest) = bytes.split_at(bytes.len().min(SHOWN_BYTES_MAX));
-    let text = str::from_utf8(start).ok().filter(|text| !text.contains(char::is_control));
-    let text = text.map_or_else(|| start.escape_ascii().to_string(), str::to_owned);
-    format!("`{text}{}`", if rest.is_empty() { "" } else { "..." })
-}
-
-/// An entry as an error names it. The only entry of a cell has the empty key.
-#[doc(hidden)]
-#[must_use]
-pub fn entry_name(container: &str, key: &[u8]) -> String {
-    if key.is_empty() { format!("`{container}`") } else { format!("key {} of `{container}`", shown(key)) }
 }

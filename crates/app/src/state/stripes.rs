@@ -12,8 +12,7 @@ use smr_uds::{Condvar, Mutex, MutexGuard};
 use super::chunk::RestoreError;
 use super::journal::Journal;
 use super::page::{Fits, Page, Stamp};
-use super::stored::entry_name;
-use super::transaction::Transaction;
+use super::shown::entry_name;
 use super::tree::Tree;
 
 /// Maximum bytes of an encoded key.
@@ -82,16 +81,6 @@ impl Stripes {
 
     pub(super) fn is_atomic(&self) -> bool {
         self.is_atomic.load(Ordering::Relaxed)
-    }
-
-    /// The transaction of the running command, if the application is atomic.
-    ///
-    /// # Panics
-    /// In a task that is no command.
-    #[inline]
-    pub(super) fn transaction(&self) -> Option<Arc<Transaction>> {
-        const OUTSIDE: &str = "only commands of an atomic application use containers; see `Context::spawn`";
-        self.is_atomic().then(|| Transaction::current().expect(OUTSIDE))
     }
 
     pub(super) fn of(&self, key: &[u8]) -> &Stripe {

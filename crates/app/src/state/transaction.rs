@@ -16,9 +16,9 @@ use std::task::Poll;
 use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
+use super::events::Shared;
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
 use super::stored::Stored;
-use super::stream::Shared;
 use super::stripes::Stripes;
 use super::timer::Timer;
 use super::timer_pages::TimerChanges;
@@ -361,6 +361,18 @@ impl Transaction {
     fn progress(&self) -> MutexGuard<'_, Progress> {
         // Guards are dropped after a panic too.
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stripes {
+    /// The transaction of the running command, if the application is atomic.
+    ///
+    /// # Panics
+    /// In a task that is no command.
+    #[inline]
+    pub(super) fn transaction(&self) -> Option<Arc<Transaction>> {
+        const OUTSIDE: &str = "only commands of an atomic application use containers; see `Context::spawn`";
+        self.is_atomic().then(|| Transaction::current().expect(OUTSIDE))
     }
 }
 

@@ -5,9 +5,10 @@ use std::ops::Bound;
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
-use super::cut::{self, Cut};
+use super::batch::up_to_a_batch;
+use super::cut::Cut;
+use super::head::{Head, read_head};
 use super::migration::{Change, Migration};
-use super::migrator::up_to_a_batch;
 use super::stored::Stored;
 use super::{Chunk, RestoreError, Section, State, record};
 
@@ -62,7 +63,7 @@ impl State {
 
     /// Whether a migration that `chunks` lack is a conversion, or one from `reverses` on.
     pub(crate) fn converts(&self, chunks: &[Chunk], reverses: Option<&str>) -> bool {
-        let record = cut::read_head(chunks).map(|head| head.record).unwrap_or_default();
+        let record = read_head(chunks).map(|head| head.record).unwrap_or_default();
         let staying = record.iter().take_while(|name| Some(name.as_str()) != reverses).count();
         self.migrations
             .iter()
@@ -72,15 +73,15 @@ impl State {
 
     /// Whether migrations have to run before commands can use the state in `chunks`.
     pub(crate) fn must_migrate(&self, chunks: &[Chunk]) -> bool {
-        let pending = |head: cut::Head| record::pending(&self.migrations, &head.record);
+        let pending = |head: Head| record::pending(&self.migrations, &head.record);
         !self.migrations.is_empty()
-            && cut::read_head(chunks).is_ok_and(|head| pending(head).is_ok_and(|left| !left.is_empty()))
+            && read_head(chunks).is_ok_and(|head| pending(head).is_ok_and(|left| !left.is_empty()))
     }
 
     /// The oldest migration that the current program has to reverse before this one can take `chunks`.
     pub(crate) fn first_to_reverse(&self, chunks: &[Chunk]) -> Result<Option<String>, String> {
         // A restore reports chunks that are no state at all.
-        let record = cut::read_head(chunks).map(|head| head.record).unwrap_or_default();
+        let record = read_head(chunks).map(|head| head.record).unwrap_or_default();
         record::first_to_reverse(&self.migrations, &record)
     }
 
@@ -88,7 +89,7 @@ impl State {
     /// it is no earlier version, but a later one from which the rename was deleted.
     pub(crate) fn renamed_away(&self, current: &[Chunk], reversed: &[Chunk]) -> Option<String> {
         let filled = |chunks| {
-            let heads = cut::read_head(chunks).into_iter().flat_map(|head| head.tables);
+            let heads = read_head(chunks).into_iter().flat_map(|head| head.tables);
             let filled = heads.filter(|head| head.blocks.iter().any(|blocks| !blocks.is_empty()));
             filled.map(|head| head.name).collect::<BTreeSet<String>>()
         };
@@ -141,7 +142,7 @@ impl State {
 
     /// Fails unless the program and the state in `chunks` have come equally far.
     pub(super) fn check_record(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
-        let pending = record::pending(&self.migrations, &cut::read_head(chunks)?.record);
+        let pending = record::pending(&self.migrations, &read_head(chunks)?.record);
         match self.migrations[pending.map_err(RestoreError::new)?].first() {
             Some(Migration { name, .. }) => Err(RestoreError::new(format!("migration `{name}` has not run"))),
             None => Ok(()),

@@ -7,7 +7,7 @@ use super::*;
 
 /// Has room for ten events of [`append`].
 fn stream(options: StreamOptions) -> Arc<Shared> {
-    State::new().stream::<str>("s", options.readable().bytes_max(2000)).shared
+    Arc::new(Shared::new("s", options.readable().bytes_max(2000)))
 }
 
 fn record(byte: u8) -> Record {

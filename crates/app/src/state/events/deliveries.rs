@@ -14,37 +14,19 @@
 
 use std::ops::RangeInclusive;
 
-use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::delivery::{Answer, Backlog, DeliveryStatus, Failures, PAUSE_MS_MAX, Report, Verb};
 use smr_wire::stream::{ConsumerVerb, Cursor, Lease, SetAside, StreamError};
 use smr_wire::{Timestamp, encode, stream};
 
-use super::consumers::{Consumer, invalid, numbered_key, shortened};
+use super::consumers::{invalid, numbered_key, shortened};
 use super::log::{ASIDE, DELIVERY, HOLDER, Log, decode, key, within};
+use super::progress::{Consumer, Delivery, Holder};
 
 const DIED: &str = "the worker died or lost its lease while it handled the event";
 const SKIPPED: &str = "an operator skipped it";
 
 /// Redeliveries are read in short pages, because a gateway keeps only one batch of them.
 const PAGE_BYTES_MAX: usize = 16 << 10;
-
-/// An unfinished delivery. One at or before the consumer's cursor is a redelivery.
-#[derive(Clone, Debug, Default, BorshSerialize, BorshDeserialize)]
-pub(super) struct Delivery {
-    pub(super) failures: Failures,
-    is_announced: bool,
-    is_suspected: bool,
-    retry_at: Option<Timestamp>,
-}
-
-/// The worker of the last lease.
-#[derive(Clone, Copy, Debug, BorshSerialize, BorshDeserialize)]
-pub(super) struct Holder {
-    /// Later epochs are interruptions by an operator.
-    pub(super) first_epoch: u64,
-    /// A worker that has not renewed by then has seen no later event.
-    renews_by: Timestamp,
-}
 
 impl Log<'_> {
     pub(super) fn deliver(
@@ -121,7 +103,7 @@ impl Log<'_> {
     }
 
     /// A lease or pause from before the wrong time may end early, which the epochs make harmless.
-    pub(super) fn set_leases_back(&mut self, by_ms: u64) {
+    pub(crate) fn set_leases_back(&mut self, by_ms: u64) {
         let earlier = |time: Timestamp| Timestamp(time.0.saturating_sub(by_ms));
         let named = self.consumers().map(|(name, it)| (String::from_utf8_lossy(name).into_owned(), it));
         for (name, consumer) in Vec::from_iter(named) {

@@ -5,7 +5,6 @@
 
 use std::ops::RangeInclusive;
 
-use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::stream::{
     ASIDE_MAX, Answer, CONSUMERS_MAX, ConsumerStatus, ConsumerVerb, Cursor, LEASE_MS_MAX, Lease,
     NAME_BYTES_MAX, REASON_BYTES_MAX, Record, SetAside, StreamError,
@@ -13,16 +12,7 @@ use smr_wire::stream::{
 use smr_wire::{Timestamp, encode};
 
 use super::log::{ASIDE, CONSUMER, Log, decode, key, within};
-
-#[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
-pub(super) struct Consumer {
-    /// A number alone, because a correction changes digests.
-    pub(super) acknowledged: u64,
-    pub(super) epoch: u64,
-    pub(super) worker: Option<u64>,
-    pub(super) until: Timestamp,
-    pub(super) aside: u32,
-}
+use super::progress::Consumer;
 
 impl Log<'_> {
     pub(super) fn consume(
@@ -97,7 +87,7 @@ impl Log<'_> {
         self.consumers().map(|(_, consumer)| consumer.acknowledged).min().unwrap_or_default()
     }
 
-    pub(super) fn statuses(&self, stream: &str) -> Vec<ConsumerStatus> {
+    pub(crate) fn statuses(&self, stream: &str) -> Vec<ConsumerStatus> {
         let status = |(name, Consumer { acknowledged, until, aside, .. })| ConsumerStatus {
             stream: stream.to_owned(),
             consumer: String::from_utf8_lossy(name).into_owned(),

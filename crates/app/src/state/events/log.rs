@@ -18,8 +18,7 @@ use smr_wire::encode;
 use smr_wire::stream::{Appended, Cursor, Page, Record, SetAside, Start, StreamError};
 
 use super::StreamOptions;
-use super::consumers::Consumer;
-use super::deliveries::{Delivery, Holder};
+use super::progress::{Consumer, Delivery, Holder};
 use crate::state::tree::Tree;
 
 /// No text begins with it, so tools recognise the entries of a stream without its program.
