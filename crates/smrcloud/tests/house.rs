@@ -203,6 +203,19 @@ fn the_modules_of_a_crate_form_no_circle() {
 }
 
 #[test]
+fn the_files_of_the_state_and_of_the_inventory_form_no_circle() {
+    for (src, module) in [("app/src", "state"), ("app/src", "state/events"), ("cloud/src", "inventory")] {
+        let imports = Imports::inside(&crates().join(src), module);
+        let circles = imports.in_circles();
+        assert!(
+            circles.is_empty(),
+            "in {src}/{module}, these imports form a circle:\n{}",
+            circles.join("\n")
+        );
+    }
+}
+
+#[test]
 fn the_modules_of_the_large_crates_import_only_from_lower_layers() {
     for (name, layers) in LAYERS {
         let imports = Imports::of(&crates().join(name).join("src"));

@@ -17,7 +17,7 @@ use crate::inventory::memory;
 use crate::inventory::mistakes::Mistake;
 use crate::inventory::outliers::{dissent, wrong_clocks};
 use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
-use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState, statuses};
 use crate::inventory::reports::Reports;
 use crate::inventory::risks::{DETERMINISM, Risk, VitalReports};
 use crate::inventory::shares;
@@ -312,11 +312,6 @@ impl Diagnosis {
         }
         self.advised(blueprint)
     }
-}
-
-/// The claims of each replica about itself. Facts about the service come from [`Reports`].
-pub(crate) fn statuses(replicas: &[ReplicaHealth]) -> impl Iterator<Item = &NodeStatus> {
-    replicas.iter().filter_map(ReplicaHealth::status)
 }
 
 /// Leaves out a new replica whose number still belongs to the member that it replaces: it has no links yet.

@@ -4,8 +4,7 @@
 use smr_node::{Cause, ExitReport, NodeStatus};
 use smr_wire::ReplicaId;
 
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
+use crate::inventory::replica_health::{ReplicaHealth, ReplicaState, statuses};
 use crate::state::error::GivenUp;
 use crate::state::record::Record;
 

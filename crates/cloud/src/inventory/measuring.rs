@@ -9,9 +9,10 @@ use smr_node::{NodePhase, NodeStatus};
 use smr_plan::units::{MINUTE_MS, SECOND_MS};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::inventory::diagnosis::{Diagnosis, statuses};
+use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::past_outages;
 use crate::inventory::problem::Verdict;
+use crate::inventory::replica_health::statuses;
 use crate::inventory::reports::Reports;
 use crate::state::observations::{Observations, Work};
 

@@ -17,8 +17,9 @@ use smr_plan::{FaultModel, Hazard, Wishes};
 use smr_wire::Timestamp;
 
 use crate::inventory::backups::BackupStatus;
-use crate::inventory::diagnosis::{Diagnosis, statuses};
+use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Verdict;
+use crate::inventory::replica_health::statuses;
 use crate::state::observations::{Observations, Work};
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use smr_replica::witness::Accepted;
 
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
+use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState, statuses};
 use crate::state::refusal::DifferingReplay;
 
 /// Time in which silent replicas may still fetch a state that was certified before their restart.

@@ -60,6 +60,11 @@ impl ReplicaState {
     }
 }
 
+/// The claims of each replica about itself. Facts about the service come from `Reports`.
+pub(crate) fn statuses(replicas: &[ReplicaHealth]) -> impl Iterator<Item = &NodeStatus> {
+    replicas.iter().filter_map(ReplicaHealth::status)
+}
+
 impl ReplicaHealth {
     pub(crate) fn new(replica: ReplicaId, state: ReplicaState) -> ReplicaHealth {
         ReplicaHealth {

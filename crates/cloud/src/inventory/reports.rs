@@ -6,8 +6,7 @@ use smr_node::NodeStatus;
 use smr_replica::programs::Released;
 use smr_replica::{Rights, Version};
 
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::replica_health::{ReplicaHealth, statuses};
 
 /// At most one report of each replica. Gives out only facts that f+1 of them state.
 #[derive(Clone, Debug)]

@@ -5,10 +5,9 @@ use smr_node::operator::NodePhase;
 use smr_replica::{OldShares, Version};
 use smr_wire::ReplicaId;
 
-use crate::inventory::diagnosis::statuses;
 use crate::inventory::present::Present;
 use crate::inventory::problem::Problem;
-use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
 use crate::state::record::Record;
 

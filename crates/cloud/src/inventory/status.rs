@@ -19,6 +19,7 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::consumers::{consumers, streams};
+use crate::inventory::core_use::CoreUse;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::memory::StateUse;
 use crate::inventory::problem::Watch;
@@ -26,6 +27,7 @@ use crate::inventory::promises::Promise;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
 use crate::state::record::{Record, ReplicaRecord};
+use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct ServiceStatus {
@@ -137,7 +139,7 @@ pub struct ReplicaStatus {
     pub memory: Option<Memory>,
     /// `None` without a container that has `cores`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub cores: Option<super::core_use::CoreUse>,
+    pub cores: Option<CoreUse>,
     /// The commands that it has executed since its process started.
     pub commands: Option<CommandTimes>,
     pub disk_damages: Option<Damages>,
@@ -190,6 +192,14 @@ impl ServiceStatus {
             .filter_map(|replica| Some(format!("replica {}: {}", replica.id, replica.trouble.as_ref()?)));
         let group = format!("{}: {}", self.group.name, self.group.summary);
         troubled.chain([group]).chain(self.group.advice.iter().cloned()).collect()
+    }
+
+    /// Adds the measurements of the supervisor to each replica whose container has `cores`.
+    pub fn read_core_use(&mut self, service: &ServiceDir, record: &Record) {
+        for (status, kept) in self.replicas.iter_mut().zip(&record.replicas) {
+            let cores = kept.handle.agent().and_then(|away| away.place.container_cores());
+            status.cores = cores.map(|cores| CoreUse::read(service, status.id, cores));
+        }
     }
 }
 

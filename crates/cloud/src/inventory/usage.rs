@@ -5,9 +5,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use smr_wire::ReplicaId;
 
-use super::diagnosis::{Diagnosis, statuses};
+use super::diagnosis::Diagnosis;
 use super::replica_health::ReplicaHealth;
 use super::reports::Reports;
+use crate::inventory::replica_health::statuses;
 use crate::provider::Provider;
 use crate::provider::machine::{Reply, Request};
 use crate::state::record::Record;

@@ -10,7 +10,7 @@ use smr_replica::programs::Cancelled;
 
 use super::round::Round;
 use super::step::{Action, Step};
-use crate::inventory::diagnosis::statuses;
+use crate::inventory::replica_health::statuses;
 use crate::inventory::reports::Reports;
 use crate::state::builds::Runs;
 

@@ -10,8 +10,7 @@ use smr_plan::Blueprint;
 use smr_replica::Version;
 use smr_replica::programs::{BUILDS_MAX, Begins, Released};
 
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
 use crate::state::blueprint::needed;
 use crate::state::error::DeployError;

@@ -10,8 +10,7 @@
 
 use smr_replica::{Rights, Version};
 
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
 use crate::state::record::Record;
 

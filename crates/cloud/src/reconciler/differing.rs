@@ -10,8 +10,7 @@ use tokio::time::sleep;
 
 use super::administrator::Administrator;
 use crate::inventory::collection::look;
-use crate::inventory::diagnosis::statuses;
-use crate::inventory::replica_health::ReplicaHealth;
+use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::risks::Risk;
 use crate::inventory::stalls::common_state;
 use crate::state::error::DeployError;

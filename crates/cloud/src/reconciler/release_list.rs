@@ -3,7 +3,7 @@
 use smr_plan::Application;
 
 use crate::inventory::collection::{ASK_TIMEOUT, look};
-use crate::inventory::diagnosis::statuses;
+use crate::inventory::replica_health::statuses;
 use crate::provider::Provider;
 use crate::state::programs::Programs;
 use crate::state::record_store::RecordStore;

@@ -20,7 +20,16 @@ impl Imports {
     /// Reads the crate whose sources are in `src`.
     pub(super) fn of(src: &Path) -> Imports {
         let root = ["lib.rs", "main.rs"].map(|name| src.join(name)).into_iter().find(|file| file.exists());
-        let mut reader = Reader { src: src.into(), file: root.expect("a root"), ..Reader::default() };
+        Imports::read(Reader { src: src.into(), file: root.expect("a root"), ..Reader::default() })
+    }
+
+    /// Reads the modules inside one module of that crate, such as `state/events`.
+    pub(super) fn inside(src: &Path, module: &str) -> Imports {
+        let (src, root) = (src.join(module), module.split('/').map(str::to_owned).collect());
+        Imports::read(Reader { file: src.with_extension("rs"), src, root, ..Reader::default() })
+    }
+
+    fn read(mut reader: Reader) -> Imports {
         reader.read();
         let Reader { modules, exported, mentions, .. } = reader;
         let mut edges = BTreeMap::new();
@@ -30,7 +39,7 @@ impl Imports {
                 .map(|first| exported.get(first).filter(|_| !modules.contains(first)).unwrap_or(first));
             assert!(to.is_none_or(|to| to != "*"), "{} imports all names of the root", file.display());
             if let Some(to) = to.filter(|to| modules.contains(*to) && **to != from) {
-                let evidence = || format!("{} names crate::{}", file.display(), name.join("::"));
+                let evidence = || format!("{} names {}", file.display(), name.join("::"));
                 edges.entry((from, to.clone())).or_insert_with(evidence);
             }
         }
@@ -68,7 +77,9 @@ impl Imports {
 struct Reader {
     src: PathBuf,
     file: PathBuf,
-    /// The module that is being read.
+    /// The module whose parts are compared; empty for the whole crate.
+    root: Name,
+    /// The module that is being read, below the root.
     module: Name,
     modules: BTreeSet<String>,
     /// The names that the root imports, each with the first segment of its path.
@@ -87,14 +98,16 @@ impl Reader {
         let Some(from) = self.module.first() else { return };
         let supers = name.iter().take_while(|segment| *segment == "super").count();
         let absolute = match name {
-            [first, rest @ ..] if first == "crate" => rest.to_vec(),
-            _ if supers == 0 => return,
-            _ => [&self.module[..self.module.len().saturating_sub(supers)], &name[supers..]].concat(),
+            [first, rest @ ..] if first == "crate" && rest.starts_with(&self.root) => {
+                rest[self.root.len()..].to_vec()
+            }
+            _ if supers == 0 || supers > self.module.len() => return,
+            _ => [&self.module[..self.module.len() - supers], &name[supers..]].concat(),
         };
         self.mentions.push((
             from.clone(),
             absolute,
-            self.file.strip_prefix(&self.src).expect("a source").into(),
+            self.file.strip_prefix(&self.src).unwrap_or(&self.file).into(),
         ));
     }
 
@@ -230,6 +243,16 @@ fn a_planted_circle_is_found_however_it_is_written() {
             matches!(upwards[..], [only] if only.starts_with("low/part.rs names")),
             "{code}: {upwards:?}"
         );
+    }
+}
+
+#[test]
+fn a_circle_inside_a_module_is_found() {
+    let src = tempfile::tempdir().expect("a directory");
+    for (import, count) in [("crate::room::a", 2), ("super::a", 2), ("crate::a", 0), ("super::super::a", 0)] {
+        let code = format!("mod a {{ use super::b; }} mod b {{ use {import}; }}");
+        std::fs::write(src.path().join("room.rs"), code).expect("a file");
+        assert_eq!(Imports::inside(src.path(), "room").in_circles().len(), count, "{import}");
     }
 }
 
