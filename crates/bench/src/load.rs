@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use smr_client::{Client, Failure, Trouble};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::answers::{Answers, LAST_ANSWERS};
 use super::generator::{Generator, Operation};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::Descriptor;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;

@@ -8,9 +8,9 @@ mod reader;
 
 use std::ffi::OsStr;
 
-use smr_plan::Problems;
 use smr_plan::planner::LIMITS;
-use smr_plan::words::quoted;
+use smr_text::problem::Problems;
+use smr_text::words::quoted;
 
 use super::chance::Lengths;
 use super::record::Layout;

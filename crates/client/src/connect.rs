@@ -27,6 +27,7 @@ pub use smr_transport::{frame, tls};
 
 use smr_crypto::IdentityKey;
 use smr_crypto::threshold::ServiceKey;
+use smr_text::untrusted::one_line;
 use smr_wire::Hint;
 use smr_wire::client::{Descriptor, ProofKind};
 use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KeyHeader};
@@ -39,7 +40,6 @@ use crate::config::{BadConfig, Config};
 use crate::invocation::{Invocation, Report};
 use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Unknown};
 use crate::proof::{ProofCheck, ServiceProofs};
-use smr_transport::untrusted::one_line;
 
 /// Largest number of calls in the mailbox. Further callers wait, and their deadline starts later.
 const MAIL_MAX: usize = 1024;

@@ -10,9 +10,8 @@
 //!   Err(anything else)     never sent: not executed
 //! ```
 
+use smr_text::untrusted::one_line;
 use smr_wire::{Hint, Refusal, ReplyProof, RequestNumber, SessionId, Slot};
-
-use smr_transport::untrusted::one_line;
 
 /// Reason of [`Failure::Forbidden`] for a call with an idempotency key, if the service behaves as before
 /// release 0.3.0. The command was never sent.

@@ -31,7 +31,6 @@ mod recovery;
 mod simulator;
 mod state;
 mod supervisor;
-pub mod words;
 
 pub use commands::deploy::{self, Deployed, deploy};
 pub use commands::hand_over::{HandedOver, hand_over};

@@ -8,11 +8,12 @@ use smr_ledger::commands::PlaceUse;
 use smr_ledger::{Capacity, Footprint, Reason, Refusal, Room};
 use smr_plan::description::Offer;
 use smr_plan::planner::PLACES_MAX;
-use smr_plan::units::{Kind, MIB};
 use smr_plan::{
     Application, Blueprint, Clients, Description, Existing, Facts, Millicores, Place, PlaceKind, Prediction,
-    Problems, ProgramCost,
+    ProgramCost,
 };
+use smr_text::problem::Problems;
+use smr_text::units::{Kind, MIB};
 
 /// The ledger keeps each description several times, and a command has 256 KiB.
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 16 << 10;

@@ -11,7 +11,7 @@ use smr_cloud::{Diagnosis, Places, ProcessUse, Record, ServiceDir, Usage};
 use smr_ledger::{Name, Process, Reading, Release, Replica, Status};
 use smr_node::command_times::VerbTimes;
 use smr_plan::{Application, Commands, Hazard};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::stream::ConsumerStatus;
 
 use crate::documents::{Consumer, Verb};

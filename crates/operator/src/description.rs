@@ -7,9 +7,8 @@ use smr_cloud::Record;
 use smr_cloud::provider::kubernetes::Kubectl;
 use smr_cloud::restore::{self, at_places_of};
 use smr_plan::planner::PLACES_MAX;
-use smr_plan::{
-    Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, Problems, ServiceName,
-};
+use smr_plan::{Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, ServiceName};
+use smr_text::problem::Problems;
 
 use crate::resource::Spec;
 use crate::uploads::Uploaded;

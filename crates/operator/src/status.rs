@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use smr_cloud::Verdict;
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::words::utc;
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 /// A traceback may be longer. Kubernetes allows the message of a condition 32 KiB.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use smr_crypto::PublicKey;
 use smr_replica::{Right, Settings};
+use smr_text::words::{WIDTH, wrap};
 
 use crate::cost::ProgramCost;
 use crate::description::{
@@ -14,7 +15,6 @@ use crate::description::{
 };
 use crate::place::{Place, PlaceName};
 use crate::wishes::{Hazard, Wishes};
-use crate::words::{WIDTH, wrap};
 
 /// All choices for one service. Only [`crate::plan`] and deserialization create it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

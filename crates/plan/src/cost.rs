@@ -115,7 +115,7 @@ impl Demand {
     /// The processor time for each command that the replica executes.
     #[must_use]
     pub fn executed_us(&self) -> u64 {
-        crate::numbers::whole(1000.0 * self.processor_ms() / self.executed)
+        smr_text::numbers::whole(1000.0 * self.processor_ms() / self.executed)
     }
 }
 

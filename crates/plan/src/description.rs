@@ -57,11 +57,11 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use smr_replica::Settings;
+use smr_text::problem::{Problem, Problems};
+use smr_text::words::{alternatives, nearest, quoted};
 
 use crate::place::Place;
-use crate::problem::{Problem, Problems};
 use crate::wishes::Wishes;
-use crate::words::{alternatives, nearest, quoted};
 use reader::{Found, Reader, Section};
 
 pub use admission::Fuzzing;

@@ -12,10 +12,7 @@
 //! - [`cost`]: measurements of the program;
 //! - [`planner`]: chooses protocol and parameters, from the description and the given facts alone;
 //! - [`blueprint`]: the result, which is deployed and stored;
-//! - [`place`]: engines, machines and clusters that run replicas;
-//! - [`problem`]: an error in a file, with its position and a correction;
-//! - [`units`]: durations and sizes as people type them; [`numbers`]: shares, rates and prices;
-//! - [`words`]: text for people: wrapping, quoting, spelling suggestions.
+//! - [`place`]: engines, machines and clusters that run replicas.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
@@ -25,13 +22,9 @@ pub mod blueprint;
 pub mod calibration;
 pub mod cost;
 pub mod description;
-pub mod numbers;
 pub mod place;
 pub mod planner;
-pub mod problem;
-pub mod units;
 pub mod wishes;
-pub mod words;
 
 pub use blueprint::{Blueprint, Choice};
 pub use calibration::Calibration;
@@ -43,5 +36,4 @@ pub use description::{
 };
 pub use place::{Cluster, Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
 pub use planner::{Atomicity, Existing, Facts, Prediction, Refusal, plan, predict};
-pub use problem::{Problem, Problems, SECRET_KEY_PREFIX};
 pub use wishes::{Hazard, Wishes};

@@ -32,13 +32,13 @@ use std::ops::Range;
 
 use smr_consensus::profile::Profile;
 use smr_replica::scheduling::AUTO;
+use smr_text::problem::Problem;
 
 use crate::blueprint::{Blueprint, Choice, Limits, Provider};
 use crate::calibration::Calibration;
 use crate::cost::ProgramCost;
 use crate::description::{CheckpointStrategy, Description, FaultModel, Scheduler};
 use crate::place::PlaceName;
-use crate::problem::Problem;
 use forecast::Model;
 use search::Search;
 use sites::Sites;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use smr_text::units::{DAY_MS, Kind};
+use smr_text::words::{enumeration, percent};
 
-pub use crate::numbers::BILLION;
 use crate::place::ZoneName;
-use crate::units::{DAY_MS, Kind};
-use crate::words::{enumeration, percent};
+pub use smr_text::numbers::BILLION;
 
 /// Against an intruder, a replica is replaced so often.
 pub(crate) const REJUVENATION_MS: u64 = DAY_MS;

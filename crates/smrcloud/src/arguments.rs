@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::builder::ValueParser;
-use smr_cloud::words::quoted;
-use smr_plan::units::Quantity;
+use smr_text::shell::quoted;
+use smr_text::units::Quantity;
 
 pub(crate) const NAME: &str = "smrcloud";
 

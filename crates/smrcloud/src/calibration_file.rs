@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 use smr_node::files::{Secrecy, write_atomically};
 use smr_plan::{Calibration, Description};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::input;
 use crate::output::Trouble;

@@ -10,7 +10,7 @@ use smr_cloud::service::ServiceError;
 use smr_cloud::{Record, needs_help};
 use smr_plan::planner::LIMITS;
 use smr_plan::{Application, ServiceName};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::Descriptor;
 
 use crate::input;

@@ -9,7 +9,7 @@ use std::path::Path;
 use rustix::fs::{FsWord, StatVfsMountFlags, fstatfs, fstatvfs};
 use smr_crypto::{Digest, IdentityKey};
 use smr_node::files;
-use smr_plan::SECRET_KEY_PREFIX;
+use smr_text::problem::SECRET_KEY_PREFIX;
 use smr_transport::tls::system_seed;
 
 use crate::destination::Target;

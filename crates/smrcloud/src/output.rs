@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 pub(crate) use smr_admin::layout::{fitted, table};
-use smr_plan::{Problem, Problems};
-use smr_transport::untrusted::for_terminal;
+use smr_text::problem::{Problem, Problems};
+use smr_text::untrusted::for_terminal;
 
 /// The form of a command's output.
 #[derive(Clone, Copy, Debug)]

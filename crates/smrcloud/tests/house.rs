@@ -29,7 +29,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["inventory"],
             &["state"],
             &["provider"],
-            &["pack", "words"],
+            &["pack"],
             &["confinement"],
             &["governor"],
         ],

@@ -6,7 +6,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
-use crate::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 /// Most characters of a host name (RFC 1035, section 2.3.4, without the root).
 const NAME_MAX: usize = 253;

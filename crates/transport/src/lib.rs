@@ -4,8 +4,7 @@
 //! - [`pem`]: TLS with certificates, for other peers;
 //! - [`frame`]: messages on a channel;
 //! - [`address`]: addresses as people write them;
-//! - [`dial`]: TCP connections to them, which notice that the other machine has vanished;
-//! - [`untrusted`]: text from other programs, made safe to print.
+//! - [`dial`]: TCP connections to them, which notice that the other machine has vanished.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
@@ -14,4 +13,3 @@ pub mod dial;
 pub mod frame;
 pub mod pem;
 pub mod tls;
-pub mod untrusted;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use smr_cloud::provider::{Ending, Left, Remains};
-use smr_cloud::words::listed;
 use smr_cloud::{Losses, Removed, remove};
 use smr_ledger::Answer;
+use smr_text::replicas::listed;
 
 use crate::error::Error;
 use crate::layout::fitted;

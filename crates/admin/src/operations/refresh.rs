@@ -3,9 +3,9 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::words::listed;
 use smr_cloud::{Deployed, Wish};
 use smr_ledger::{Answer, Role};
+use smr_text::replicas::listed;
 
 use crate::error::Error;
 use crate::operation::{Mode, Operation, Request};

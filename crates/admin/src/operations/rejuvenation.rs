@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::apply::rejuvenate_every;
 use smr_ledger::{Answer, Role};
-use smr_plan::units::{DAY_MS, MINUTE_MS};
+use smr_text::units::{DAY_MS, MINUTE_MS};
 
 use crate::error::Error;
 use crate::operation::{Mode, Operation, Request};

@@ -3,9 +3,9 @@
 use schemars::{Schema, SchemaGenerator};
 use smr_app::host::timers::{TimerAction, TimerStateKind};
 use smr_cloud::timers::{self, ListedTimer, TimerGroup, TimerReport, TimerRequest};
-use smr_cloud::words::span;
 use smr_ledger::{Answer, Role};
-use smr_transport::untrusted::one_line;
+use smr_text::time::span;
+use smr_text::untrusted::one_line;
 
 use super::inspect::OFFERED_ITEMS_MAX;
 use crate::error::Error;

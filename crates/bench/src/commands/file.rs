@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 /// Longest file of commands.
 pub const COMMANDS_BYTES_MAX: usize = 16 << 20;

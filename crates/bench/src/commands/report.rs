@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_client::Failure;
-use smr_plan::words::{WIDTH, wrap};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
+use smr_text::words::{WIDTH, wrap};
 
 use crate::chance::float;
 use crate::cost::{Cost, Counted};

@@ -1,6 +1,6 @@
 //! Lengths of the fields of records.
 
-use smr_plan::words::quoted;
+use smr_text::words::quoted;
 
 use super::RECORD_BYTES_MAX;
 use super::reader::Reader;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::str::FromStr;
 
-use smr_plan::words::{alternatives, nearest, quoted};
-use smr_plan::{Problem, Problems};
+use smr_text::problem::{Problem, Problems};
+use smr_text::words::{alternatives, nearest, quoted};
 
 use super::Mix;
 use crate::chance::Lengths;

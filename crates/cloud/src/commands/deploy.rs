@@ -13,7 +13,7 @@ use smr_node::files::{self, Secrecy};
 use smr_node::log::LOG_FILE;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Blueprint, ServiceName};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::fs::OpenOptions;
 use tokio::net::TcpStream;

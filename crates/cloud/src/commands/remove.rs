@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use smr_node::operator::Client;
 use smr_plan::{PlaceName, ServiceName};
+use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
 use super::locked;
@@ -31,7 +32,6 @@ use crate::state::options::Losses;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
 use crate::state::service::{Home, ServiceDir, ServiceError};
-use crate::words::names;
 
 /// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory
 /// of the service if `erase` is set, or if it contains no state.

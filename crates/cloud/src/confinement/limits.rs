@@ -10,7 +10,7 @@ use std::{fs, thread};
 use serde::{Deserialize, Serialize};
 use smr_node::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_plan::{Cores, Millicores, Place};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tracing::warn;
 
 use super::cgroup::{APPLICATION, APPLICATION_TASKS_MAX, REPLICA};

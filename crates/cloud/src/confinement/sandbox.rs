@@ -15,7 +15,7 @@ use std::process::{Command, ExitStatus, Stdio};
 
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::geteuid;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::limits::{check_limits, limited_command};
 use super::{CannotConfine, View, system_calls};

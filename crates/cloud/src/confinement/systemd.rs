@@ -7,7 +7,7 @@ use std::process::Command;
 use std::{env, io};
 
 use rustix::process::geteuid;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::at;
 use super::hierarchy::{Group, Version, missing_controllers};

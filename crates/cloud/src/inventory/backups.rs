@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 use smr_node::clock;
-use smr_plan::units::Kind;
 use smr_plan::{BackupSchedule, ServiceName};
+use smr_text::time::span;
+use smr_text::units::Kind;
 use smr_wire::Timestamp;
 
 use super::collection::watch_of;
@@ -11,7 +12,6 @@ use super::problem::Watch;
 use crate::state::backups::{BackupFailure, GoodBackup, Ledger};
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;
-use crate::words::span;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BackupStatus {
@@ -77,7 +77,7 @@ fn failed(BackupFailure { times, error, .. }: &BackupFailure) -> String {
 
 #[cfg(test)]
 mod tests {
-    use smr_plan::units::HOUR_MS;
+    use smr_text::units::HOUR_MS;
 
     use super::*;
     use crate::state::backups::Attempt;

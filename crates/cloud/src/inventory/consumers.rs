@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 

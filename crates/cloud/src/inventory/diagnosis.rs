@@ -7,9 +7,9 @@ use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_crypto::threshold::ServiceKey;
 use smr_node::{NodeStatus, ProgramFaultKind};
-use smr_plan::words::counted;
 use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
 use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts};
+use smr_text::words::counted;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::{BrokenLinks, Link};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use smr_node::{NodePhase, NodeStatus};
-use smr_plan::units::{MINUTE_MS, SECOND_MS};
+use smr_text::units::{MINUTE_MS, SECOND_MS};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::inventory::diagnosis::Diagnosis;

@@ -7,11 +7,11 @@ use smr_node::NodeStatus;
 use smr_plan::Blueprint;
 use smr_replica::Version;
 use smr_replica::settings::STATE_BYTES_MAX;
+use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
-use crate::words::names;
 
 /// From this share of a limit on, `status` warns. The alerts have the same value.
 const WARNING_PERCENT: u64 = 80;

@@ -6,8 +6,7 @@ use serde::Serialize;
 use smr_node::{ProgramFault, ProgramFaultKind};
 use smr_plan::ServiceName;
 use smr_replica::vitals::PausedVerb;
-
-use crate::words::quoted;
+use smr_text::shell::quoted;
 
 /// A fault of the program that f+1 replicas report.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

@@ -6,8 +6,10 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_node::{Cause, ExitReport, Stall};
-use smr_plan::words::counted;
 use smr_plan::{Blueprint, PlaceName};
+use smr_text::replicas::names;
+use smr_text::time::span;
+use smr_text::words::counted;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::inventory::links::Link;
@@ -17,7 +19,6 @@ use crate::inventory::stalls::last_resort;
 use crate::state::blueprint::{is_away, is_on_disk, is_pod};
 use crate::state::builds::suspects;
 use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
-use crate::words::{names, span};
 
 /// A replica that has lost its directory, and so its keys, is replaced after this time. Until then, an
 /// operator may put the directory back. A claim or a node of a cluster is deleted on purpose.

@@ -11,9 +11,10 @@ use std::fmt;
 
 use serde::Serialize;
 use smr_node::{NodeStatus, clock};
-use smr_plan::numbers::whole;
-use smr_plan::units::Kind;
 use smr_plan::{FaultModel, Hazard, Wishes};
+use smr_text::numbers::whole;
+use smr_text::replicas::names;
+use smr_text::units::Kind;
 use smr_wire::Timestamp;
 
 use crate::inventory::backups::BackupStatus;
@@ -23,7 +24,6 @@ use crate::inventory::replica_health::statuses;
 use crate::state::observations::{Observations, Work};
 use crate::state::record::Record;
 use crate::state::service::ServiceDir;
-use crate::words::names;
 pub use amount::Amount;
 
 /// A contact that answers more requests than this with `Busy` is overloaded.

@@ -10,14 +10,15 @@ use serde::Serialize;
 use smr_node::{NodeStatus, ProgramFault};
 use smr_plan::Blueprint;
 use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts, Vitals};
-use smr_transport::untrusted::one_line;
+use smr_text::replicas::names;
+use smr_text::time::utc;
+use smr_text::untrusted::one_line;
 use smr_wire::Timestamp;
 
 use crate::inventory::mistakes::{self, Mistake};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
 use crate::inventory::stalls::{common_state, last_resort};
-use crate::words::{names, utc};
 
 /// The usual reason why a command differs between replicas, and its cure.
 pub(super) const DETERMINISM: &str = "Take time and random values from `ctx`. In Python and JavaScript, \

@@ -9,7 +9,7 @@ use smr_crypto::Digest;
 use smr_node::files::FileError;
 use smr_plan::Commands;
 use smr_remote::Rules;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;

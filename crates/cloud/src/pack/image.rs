@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use smr_crypto::Digest;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
 

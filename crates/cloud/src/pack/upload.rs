@@ -17,9 +17,9 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_node::files::{FileError, read_json};
 use smr_plan::description::is_image_archive;
-use smr_plan::words::{alternatives, quoted};
 use smr_plan::{Application, Commands, Transport};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
+use smr_text::words::{alternatives, quoted};
 
 use super::archive::{Archive, BYTES_MAX, Entry, Origin, real, way_up};
 use super::command::{below, find};

@@ -1,8 +1,8 @@
 //! Refuses a limit of memory that the state does not fit into. Each container that is created later would get
 //! it, so the replicas would run out of memory one after the other.
 
-use smr_plan::units::{Kind, MIB};
 use smr_plan::{Blueprint, Place};
+use smr_text::units::{Kind, MIB};
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use smr_plan::Choice;
-use smr_plan::words::values;
+use smr_text::replicas::listed;
+use smr_text::words::values;
 use smr_wire::ReplicaId;
 
 use super::news::{Progress, Repair};
 use super::stages::Stage;
-use crate::words::listed;
 
 impl Progress {
     #[must_use]

@@ -14,7 +14,7 @@ use smr_replica::Stage;
 use smr_replica::programs::Released;
 use smr_replica::staging::{Cancellation, Process, StagePlan};
 use smr_replica::vitals::StagingVitals;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::method::{Change, Method};
 use super::news::{News, Progress};

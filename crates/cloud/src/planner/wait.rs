@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde::Serialize;
+use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
 use super::stages::Stage;
-use crate::words::names;
 
 /// Shown in words that follow "waiting until".
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use smr_node::comparison::{Comparison, PLAY, RECORD, VERB};
 use smr_node::store::stored_bytes;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::ReplicaId;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{ChildStderr, Command};

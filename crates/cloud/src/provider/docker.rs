@@ -12,7 +12,7 @@ use std::time::Duration;
 use smr_docker::{Container, DATA, Engine, EngineError, ImageId, Network, Output, PROGRAM, Recipe, State};
 use smr_node::files::FileError;
 use smr_plan::{Millicores, Place, PlaceKind, ServiceName, place};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::time::{Instant, sleep};
 
 use super::ProviderError;

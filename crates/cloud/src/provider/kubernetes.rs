@@ -23,7 +23,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use smr_plan::place::Host;
 use smr_plan::{Cluster, Millicores, Place, ServiceName};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ProviderError;

@@ -13,7 +13,7 @@ use smr_node::rehearsal::{
     Findings, MIGRATING, MUST_REVERSE, NEEDS_CONSENT, NO_STATE, PROGRESS, REPORT, REVERSE, REVERSED, VERB,
 };
 use smr_node::store::{newest_slot, stored_bytes};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::Slot;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{ChildStdout, Command};

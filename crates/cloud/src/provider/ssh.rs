@@ -15,7 +15,7 @@ use std::time::Duration;
 use smr_node::program;
 use smr_plan::place::SshTarget;
 use smr_plan::{Place, PlaceKind, PlaceName, ServiceName};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt, copy};
 use tokio::process::Command;

@@ -11,7 +11,7 @@ use smr_docker::DATA;
 use smr_node::atomicity::{self, Declared};
 use smr_node::files::FileError;
 use smr_plan::{Blueprint, Place, PlaceKind};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
 

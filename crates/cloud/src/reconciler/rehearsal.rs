@@ -13,7 +13,7 @@ use smr_node::operator::{Client, NodePhase, OperatorError, Order};
 use smr_remote::limits::ANSWER_TIMEOUT as START_TIMEOUT;
 use smr_replica::Interruption;
 use smr_replica::confirmation::Interrupted;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 

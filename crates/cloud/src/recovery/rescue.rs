@@ -32,6 +32,7 @@ use smr_node::files::FileError;
 use smr_node::identity::IdentityError;
 use smr_node::replay::Endless;
 use smr_plan::{Blueprint, Durability, ServiceName};
+use smr_text::replicas::names;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, ServiceId, Slot};
 
@@ -56,7 +57,6 @@ use crate::state::record_store::RecordStore;
 use crate::state::recovery::{SUCCESSION_FILE, before};
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 pub use crate::state::statement;
-use crate::words::names;
 
 /// What the administrator decides beforehand.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

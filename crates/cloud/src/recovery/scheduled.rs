@@ -21,9 +21,9 @@ use rustix::fs::{Advice, fadvise};
 use rustix::process::{Signal, getpid, kill_process_group};
 use smr_node::clock;
 use smr_node::files::{self, FileError};
-use smr_plan::units::Kind;
 use smr_plan::{BackupSchedule, BackupTarget};
-use smr_transport::untrusted::one_line;
+use smr_text::units::Kind;
+use smr_text::untrusted::one_line;
 
 use super::backup::file::{Backup, BadBackup};
 use super::backup::{BackupError, backup};

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use smr_node::files::{self, FileError, Secrecy};
-use smr_plan::units::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use smr_plan::{BackupSchedule, BackupTarget, ServiceName};
+use smr_text::units::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use smr_wire::{Slot, Timestamp};
 
 use super::service::ServiceDir;
@@ -147,12 +147,12 @@ impl Attempt {
 
 /// A time in the basic format of ISO 8601.
 fn utc(time: Timestamp) -> String {
-    crate::words::utc(time).replace(['-', ':'], "").replace(' ', "T") + "Z"
+    smr_text::time::utc(time).replace(['-', ':'], "").replace(' ', "T") + "Z"
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use smr_plan::units::DAY_MS;
+    use smr_text::units::DAY_MS;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use smr_node::files::{self, FileError, Secrecy};
-use smr_plan::units::{DAY_MS, MINUTE_MS};
+use smr_text::units::{DAY_MS, MINUTE_MS};
 use smr_wire::Timestamp;
 
 use super::service::ServiceDir;

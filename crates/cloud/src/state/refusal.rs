@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use smr_plan::Blueprint;
 use smr_replica::witness::Difference;
+use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
 use crate::state::blueprint::needed;
-use crate::words::names;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "refusal", rename_all = "snake_case", deny_unknown_fields)]

@@ -139,7 +139,7 @@ async fn terms(store: &Store, source: &Source, id: i64) -> Result<Terms, String>
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn of_source(status: Status) -> String {
-    format!("etcd cannot be read: {}", smr_transport::untrusted::one_line(status.message()))
+    format!("etcd cannot be read: {}", smr_text::untrusted::one_line(status.message()))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]

@@ -1,7 +1,7 @@
 //! The settings that a replica has tuned, as operators see them; see [`smr_replica::tuning`].
 
 use serde::{Deserialize, Serialize};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 /// A setting that a replica has derived from its measurements.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

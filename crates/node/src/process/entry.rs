@@ -22,8 +22,8 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use smr_app::Application;
+use smr_text::untrusted::one_line;
 use smr_transport::address::BadAddress;
-use smr_transport::untrusted::one_line;
 use tracing::{info, warn};
 
 use crate::admin::monitoring::MonitoringAddress;

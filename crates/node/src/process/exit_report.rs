@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_replica::CannotResume;
 use smr_store::{OpenError, StoreError};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::alarm::Ended;
 use crate::dir::files::{self, FileError, nofollow, private_dir};

@@ -15,7 +15,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Mutex;
 
-use smr_transport::untrusted::for_terminal;
+use smr_text::untrusted::for_terminal;
 use tracing::warn;
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::FormatFields;

@@ -30,7 +30,7 @@ use rustix::io::retry_on_intr;
 use smr_app::host::release::{self, Driven, Rehearsal, Report};
 use smr_app::host::{HostState, swap, with_time};
 use smr_app::state::MigrationReport;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::clock::clock;
 use crate::dir::initial_state::{read_chunks, write_chunks};

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use smr_crypto::Digest;
 use smr_ledger::{Reason, Refusal};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::time::timeout;
 
 use super::backend::Backend;

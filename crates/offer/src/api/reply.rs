@@ -183,7 +183,7 @@ impl From<Refusal> for Error {
 
 impl From<Unplanned> for Error {
     fn from(Unplanned { refusal, problems }: Unplanned) -> Error {
-        let problem = |it: smr_plan::Problem| Problem {
+        let problem = |it: smr_text::problem::Problem| Problem {
             line: it.line,
             column: it.column,
             message: it.message,

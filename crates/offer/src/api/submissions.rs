@@ -139,7 +139,7 @@ async fn planned_within(
         let mut plan = shown(&planned, record)?;
         if let Some(warning) = machine::admit(&planned.blueprint)? {
             // The command line and the console show these two texts.
-            let lines = smr_plan::words::wrap(&warning, smr_plan::words::WIDTH).join("\n");
+            let lines = smr_text::words::wrap(&warning, smr_text::words::WIDTH).join("\n");
             for text in [&mut plan.summary, &mut plan.details] {
                 *text = format!("{}\n\n{lines}", text.trim_end());
             }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use smr_cloud::words::utc;
 use smr_ledger::commands::ListUsage;
 use smr_ledger::{DAY_MS, DAYS_KEPT, Name, Refusal, Role, Usage};
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use super::call::Call;

@@ -1,10 +1,10 @@
 //! The section `[application]`.
 
 use smr_replica::programs::BUILDS_MAX;
+use smr_text::words::{nearest, quoted};
 
 use super::reader::{Found, Reader, Section};
 use super::{Application, PROGRAM_BYTES_MAX, command, names};
-use crate::words::{nearest, quoted};
 
 /// The application, and all builds of its program if there are several.
 pub(super) fn application(reader: &mut Reader<'_>, builtins: &[&str]) -> Option<(Application, Vec<String>)> {

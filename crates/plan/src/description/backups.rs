@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity, SECOND_MS};
+use smr_text::words::quoted;
 
 use super::command::words;
 use super::reader::{Found, Reader, Section};
 use super::{Durability, TrustedHardware};
-use crate::units::{DAY_MS, HOUR_MS, Kind, Quantity, SECOND_MS};
 use crate::wishes::Wishes;
-use crate::words::quoted;
 
 /// Most backups that a schedule keeps.
 pub(crate) const KEEP_MAX: u16 = 1000;

@@ -6,11 +6,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
 use smr_replica::Right;
+use smr_text::problem::SECRET_KEY_PREFIX;
+use smr_text::words::quoted;
 
 use super::one_of;
 use super::reader::{Found, Reader, Section};
-use crate::problem::SECRET_KEY_PREFIX;
-use crate::words::quoted;
 
 /// The clients that a service accepts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

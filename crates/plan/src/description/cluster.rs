@@ -2,11 +2,11 @@
 //! <https://kubernetes.io/docs/concepts/overview/working-with-objects/names/>.
 
 use serde_json::Value;
+use smr_text::units::{Kind, MIB, Quantity};
 use toml::de::DeValue;
 
 use super::reader::{Found, Reader, Section};
 use crate::place::{Cluster, Host, Place};
-use crate::units::{Kind, MIB, Quantity};
 
 const KEYS: [&str; 5] = ["namespace", "zone_label", "storage_class", "storage", "pod"];
 

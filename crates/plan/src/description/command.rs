@@ -6,10 +6,10 @@ use std::path::{Component, Path};
 
 use serde::{Deserialize, Serialize};
 use smr_replica::programs::BUILDS_MAX;
+use smr_text::words::quoted;
 
 use super::one_of;
 use super::reader::{Found, Reader, Section};
-use crate::words::quoted;
 
 /// An application in any language, which each replica starts as a process.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,11 +4,11 @@
 use std::path::{Component, Path};
 
 use smr_replica::settings::CHANGEABLE;
+use smr_text::words::{enumeration, quoted};
 
 use super::reader::{Reader, Section};
 use super::{Application, Clients, Description, Fuzzing, Transport, TrustedHardware};
 use crate::place::Place;
-use crate::words::{enumeration, quoted};
 
 /// The settings that concern only the customer's own service. Others decide how much disk or network it
 /// takes.

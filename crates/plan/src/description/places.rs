@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use smr_text::numbers;
+use smr_text::problem::Problems;
+use smr_text::units::{Kind, MIB, Quantity};
+use smr_text::words::quoted;
+
 use super::reader::{Found, Reader, Section};
 use super::{cluster, command, wishes};
-use crate::numbers;
 use crate::place::{Engine, Host, Place, PlaceKind, PlaceName, SshTarget, Traits, ZoneName};
-use crate::problem::Problems;
-use crate::units::{Kind, MIB, Quantity};
-use crate::words::quoted;
 
 /// Most replicas at a place: enough for any, and a typing error is noticed.
 const COUNT_MAX: u16 = 1024;

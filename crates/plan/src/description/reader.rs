@@ -5,12 +5,12 @@ use std::fmt::Display;
 use std::sync::LazyLock;
 
 use smr_replica::settings::{CHANGEABLE, CONFIRM, FIXED};
+use smr_text::problem::{Problem, Problems};
+use smr_text::units::Quantity;
+use smr_text::words::{enumeration, nearest, quoted};
 use toml::de::{DeTable, DeValue};
 
 use super::Span;
-use crate::problem::{Problem, Problems};
-use crate::units::Quantity;
-use crate::words::{enumeration, nearest, quoted};
 
 /// The only fixed setting that a description may state.
 pub(super) const CLIENT_SESSIONS_MAX: &str = "client_sessions_max";

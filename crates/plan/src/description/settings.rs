@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use smr_replica::settings::BadSetting;
 use smr_replica::{Config, Settings};
+use smr_text::units::{Kind, Quantity};
 
 use super::reader::{CLIENT_SESSIONS_MAX, Found, Reader, Section, changeable};
-use crate::units::{Kind, Quantity};
 
 /// Checks the settings against those of a new service. The replicas of an existing one check them again.
 pub(super) fn settings(reader: &mut Reader<'_>) -> Settings {

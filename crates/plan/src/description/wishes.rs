@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use smr_text::numbers;
+use smr_text::units::{DAY_MS, Kind, MINUTE_MS, Quantity, SECOND_MS};
+use smr_text::words::{alternatives, nearest, quoted};
+
 use super::reader::{Found, Reader, Section};
-use crate::numbers;
 use crate::place::{Place, ZoneName};
-use crate::units::{DAY_MS, Kind, MINUTE_MS, Quantity, SECOND_MS};
 use crate::wishes::{Hazard, Wishes};
-use crate::words::{alternatives, nearest, quoted};
 
 /// Most zones and regions in `clients_in`.
 const CLIENTS_IN_MAX: usize = 16;

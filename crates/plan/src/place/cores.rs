@@ -5,8 +5,7 @@ use std::num::NonZeroUsize;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-
-use crate::numbers::{decimal, whole, with_point};
+use smr_text::numbers::{decimal, whole, with_point};
 
 /// As text: `2`, `0.5` or `2-8`. It is stored as a number if it is a whole one, as releases store it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

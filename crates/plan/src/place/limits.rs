@@ -2,9 +2,9 @@
 //! has limits; elsewhere `cores` is a number of threads.
 
 use serde_json::Value;
+use smr_text::words::enumeration;
 
 use super::{Cores, Place, PlaceKind, PlaceName};
-use crate::words::enumeration;
 
 impl Place {
     /// The processor limit of its containers.

@@ -1,10 +1,11 @@
 //! The application in a blueprint, and the places that can run it.
 
+use smr_text::words::quoted;
+
 use super::{Refusal, choice};
 use crate::blueprint::{Blueprint, Choice};
 use crate::description::{Application, Description, TrustedHardware};
 use crate::place::Place;
-use crate::words::quoted;
 
 pub(super) fn application(blueprint: &Blueprint) -> Choice {
     let copy = "you name it; every replica runs a copy of it";

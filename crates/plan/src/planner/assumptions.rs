@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smr_predict::distance::{IN_REGION_MS, IN_ZONE_MS, UNKNOWN_MS};
 use smr_predict::latency::Answering;
+use smr_text::words::enumeration;
 
 use super::confirmation::answering;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
@@ -12,7 +13,6 @@ use super::program::{Basis, Language};
 use super::sites::Distance;
 use super::text::{cost_in_words, memory, milliseconds};
 use crate::place::Cores;
-use crate::words::enumeration;
 
 /// Names of measured facts, and the assumptions. Each replica needs `cores`.
 pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<String>, Vec<Assumption>) {

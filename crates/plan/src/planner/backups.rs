@@ -1,9 +1,10 @@
 //! The schedule of backups: what `lose_at_most` makes of it, and its words.
 
+use smr_text::units::Kind;
+
 use super::{Facts, Refusal, choice};
 use crate::blueprint::Choice;
 use crate::description::{BackupSchedule, BackupTarget, Backups, Description, KEEP_MAX};
-use crate::units::Kind;
 
 /// A new replica fetches so much under load; see docs/performance.md.
 const BYTES_PER_MS: u64 = 50_000;

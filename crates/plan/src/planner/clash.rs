@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use smr_predict::layout::Level;
+use smr_text::words::{alternatives, enumeration};
 
 use super::forecast::{Forecast, ONE_REGION_PPB_MAX};
 use super::search::Search;
 use super::{Refusal, rent};
 use crate::wishes::{Hazard, Wish};
-use crate::words::{alternatives, enumeration};
 
 /// The search has candidates, and none meets all wishes.
 pub(super) fn refusal(search: &Search<'_>) -> Refusal {

@@ -8,14 +8,14 @@ use smr_predict::capacity::{Costs, Work};
 use smr_predict::distance::IN_ZONE_MS;
 use smr_predict::latency::{Answering, Group, Pace};
 use smr_predict::layout::{Level, Odds, YEAR_MS};
+use smr_text::numbers::whole;
+use smr_text::units::MIB;
 
 use super::sites::{Sites, failures_per_year, repair_ms};
 use super::{Facts, confirmation};
 use crate::cost::{Source, allows_snapshots};
 use crate::description::{Description, FaultModel};
-use crate::numbers::whole;
 use crate::place::{Cores, PlaceName};
-use crate::units::MIB;
 use crate::wishes::{BILLION, Hazard, REJUVENATION_MS, Wish, Wishes};
 
 /// Assumed: a zone is down for 53 minutes a year, and a region for 26.

@@ -2,11 +2,11 @@
 //! that are alike.
 
 use smr_predict::layout::Level;
+use smr_text::units::Kind;
 
 use super::choice;
 use super::sites::Sites;
 use crate::blueprint::{Blueprint, Choice};
-use crate::units::Kind;
 use crate::wishes::Hazard;
 
 impl Blueprint {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_predict::placement::with_present;
+use smr_text::words::{alternatives, counted, enumeration};
 
 use super::forecast::memory_needed_bytes;
 use super::{Facts, Refusal, choice, clusters};
@@ -10,7 +11,6 @@ use crate::blueprint::{Blueprint, Choice};
 use crate::description::{Description, FaultModel, is_calculated};
 use crate::place::{Host, Place, PlaceName, ZoneName};
 use crate::wishes::Hazard;
-use crate::words::{alternatives, counted, enumeration};
 
 /// The place of each replica, by its number. Empty if the description names no places.
 pub(super) fn spread(description: &Description, replicas: u16) -> Result<Vec<PlaceName>, Refusal> {

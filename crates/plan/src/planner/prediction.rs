@@ -6,6 +6,7 @@ use serde::Serialize;
 use smr_predict::Estimate;
 use smr_predict::layout::{Odds, YEAR_MS};
 use smr_predict::placement::numbered;
+use smr_text::units::MINUTE_MS;
 
 use super::forecast::{CONTRACT_ODDS, Forecast, Model, Shape, USUAL_ODDS};
 use super::program::{Basis, Capacity};
@@ -17,7 +18,6 @@ use crate::blueprint::Blueprint;
 use crate::cost::ProgramCost;
 use crate::description::Description;
 use crate::place::ZoneName;
-use crate::units::MINUTE_MS;
 use crate::wishes::{BILLION, Hazard, Wish};
 
 const RUNNERS_UP_MAX: usize = 3;

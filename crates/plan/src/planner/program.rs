@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use smr_predict::Estimate;
 use smr_predict::capacity::Work;
+use smr_text::numbers::whole;
 
 use super::Facts;
 use super::forecast::{CORES, CORES_ASSUMED, Model, Shape, UTILISATION_MAX};
@@ -14,7 +15,6 @@ use super::sites::Sites;
 use crate::blueprint::Blueprint;
 use crate::cost::{Demand, ProgramCost, Source, VerbCost, allows_snapshots};
 use crate::description::{Application, Description};
-use crate::numbers::whole;
 
 /// More cores are not proposed once a replica reaches this share of the most that it ever can.
 const SATURATED: f64 = 0.8;

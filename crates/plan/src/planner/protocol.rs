@@ -1,10 +1,10 @@
 //! The protocol for a fault model and a number of faults, or the reason why there is none.
 
 use smr_consensus::profile::Profile;
+use smr_text::words::{alternatives, nearest, quoted};
 
 use super::Refusal;
 use crate::description::{Description, FaultModel, against_value};
-use crate::words::{alternatives, nearest, quoted};
 
 /// The named protocol, or the fitting one with the fewest replicas. With `faults = 0`, every protocol fits.
 pub(super) fn choose<'a>(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use smr_consensus::profile::Profile;
 use smr_replica::{Config, Right, Settings};
+use smr_text::words::values;
 
 use super::{Facts, application, backups, choice, intruder, placement, scheduler};
 use crate::blueprint::{Blueprint, Choice, Limits};
@@ -11,7 +12,6 @@ use crate::description::{
     CheckpointStrategy, ClientName, Clients, Description, Durability, FaultModel, NamedClient,
     TrustedHardware, against_value,
 };
-use crate::words::values;
 
 pub(super) fn choices(blueprint: &Blueprint, protocol: &Profile, description: &Description) -> Vec<Choice> {
     let mut choices = vec![application::application(blueprint), ordering(blueprint, protocol, description)];

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use smr_consensus::profile::Profile;
 use smr_predict::layout::{Level, YEAR_MS};
 use smr_predict::placement::{Crowding, Placement, numbered, with_present};
+use smr_text::numbers::whole;
 
 use super::forecast::{Forecast, Model, Shape};
 use crate::blueprint::Blueprint;
 use crate::description::{FAULTS_MAX, FaultModel};
-use crate::numbers::whole;
 use crate::wishes::{Hazard, Wish};
 
 /// Most places of a description with wishes. The time of the search grows with their number.

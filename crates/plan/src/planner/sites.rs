@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use smr_predict::distance::{self, IN_MACHINE_MS, IN_REGION_MS, IN_ZONE_MS, UNKNOWN_MS};
 use smr_predict::layout::{Layout, Level, Site, YEAR_MS};
+use smr_text::units::{DAY_MS, MINUTE_MS};
 
 use crate::blueprint::Blueprint;
 use crate::calibration::Calibration;
 use crate::description::FaultModel;
 use crate::place::{Place, PlaceName, ZoneName};
-use crate::units::{DAY_MS, MINUTE_MS};
 use crate::wishes::Hazard;
 
 /// A machine fails every 4.3 months. Source: Ford et al., OSDI 2010.

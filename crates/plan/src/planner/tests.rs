@@ -65,7 +65,7 @@ fn every_plan_can_be_kept_read_back_and_shown() {
         let blueprint = blueprint("byzantine", faults);
         let json = serde_json::to_string(&blueprint).expect("is JSON");
         assert_eq!(serde_json::from_str::<Blueprint>(&json).expect("the same"), blueprint);
-        assert!(blueprint.render().lines().all(|line| line.chars().count() <= crate::words::WIDTH));
+        assert!(blueprint.render().lines().all(|line| line.chars().count() <= smr_text::words::WIDTH));
     }
 }
 

@@ -1,15 +1,15 @@
 //! A prediction as text: on one screen, and with all details.
 
 use smr_predict::Estimate;
+use smr_text::numbers::whole;
+use smr_text::units::MIB;
+use smr_text::words::{WIDTH, counted, enumeration, percent, wrap};
 
 use super::forecast::round_ppb;
 use super::prediction::{Cause, Outage, Prediction, RunnerUp};
 use crate::blueprint::{Blueprint, Choice, first_part, hang};
 use crate::cost::{ProgramCost, Source};
-use crate::numbers::whole;
-use crate::units::MIB;
 use crate::wishes::{BILLION, Hazard};
-use crate::words::{WIDTH, counted, enumeration, percent, wrap};
 
 /// Columns of the labels, with their margins.
 const INDENT: usize = 16;

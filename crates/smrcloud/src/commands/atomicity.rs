@@ -5,7 +5,7 @@ use std::path::Path;
 use smr_cloud::scheduler::{described_atomicity, running_atomicity};
 use smr_cloud::{DeployError, health};
 use smr_plan::{Application, Atomicity, Blueprint, ServiceName};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::input::directory_of;
 use crate::output::Trouble;

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
 use smr_node::files::Secrecy;
+use smr_text::replicas::listed;
 
 use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble, fitted};
 use crate::passphrase::Passphrase;
 use crate::services;
 use crate::stop::Stop;
-use smr_cloud::words::listed;
 
 #[derive(Args)]
 pub(crate) struct Backup {

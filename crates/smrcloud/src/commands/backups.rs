@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::words::utc;
 use smr_ledger::Backup;
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;
 

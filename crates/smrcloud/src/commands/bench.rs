@@ -12,8 +12,8 @@ use smr_bench::{
 use smr_client::Config;
 use smr_cloud::{Record, ServiceDir, health};
 use smr_node::NodeStatus;
-use smr_plan::units::{DAY_MS, Kind, Quantity, SECOND_MS};
-use smr_plan::words::{WIDTH, wrap};
+use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
+use smr_text::words::{WIDTH, wrap};
 use smr_wire::client::SESSION_WINDOW_MAX;
 
 use crate::arguments::duration;

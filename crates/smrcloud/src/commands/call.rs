@@ -21,7 +21,7 @@ use smr_client::{Client, Failure, Proven, Trouble as Obstacle};
 use smr_crypto::threshold::ServiceKey;
 use smr_gateway::{Proof, command_of};
 use smr_plan::Application;
-use smr_plan::units::{HOUR_MS, Kind, Quantity, SECOND_MS};
+use smr_text::units::{HOUR_MS, Kind, Quantity, SECOND_MS};
 use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Refusal, Slot};
 use tokio::time::{Instant, sleep};

@@ -193,7 +193,7 @@ fn mistake(mut error: clap::Error) -> Trouble {
 mod tests {
     use std::time::Duration;
 
-    use smr_plan::words::WIDTH;
+    use smr_text::words::WIDTH;
 
     use super::*;
 

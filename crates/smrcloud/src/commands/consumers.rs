@@ -7,7 +7,7 @@ use serde::Serialize;
 use smr_admin::operations::status::consumers::render;
 use smr_client::{Client, StreamEvent};
 use smr_gateway::event_json;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::delivery::{self, DeliveryStatus};
 use smr_wire::stream::{Answer, ConsumerStatus, ConsumerVerb, SetAside, Verb};
 

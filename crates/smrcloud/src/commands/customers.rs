@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use smr_ledger::commands::Account;
 use smr_ledger::{Name, Quota, Terms};
-use smr_plan::units::{Kind, Quantity};
+use smr_text::units::{Kind, Quantity};
 use ureq::http::Method;
 
 use super::size::{bytes_in_words, cores_in_words, millicores};

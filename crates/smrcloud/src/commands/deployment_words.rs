@@ -1,7 +1,7 @@
 //! The messages of `up` and `supervise` about a deployment and its supervisor.
 
-use smr_cloud::words::listed;
 use smr_cloud::{Departure, Event};
+use smr_text::replicas::listed;
 
 use crate::output::fitted;
 

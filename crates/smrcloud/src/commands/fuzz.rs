@@ -9,10 +9,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use smr_cloud::words::quoted;
 use smr_fuzz::{Budget, Campaign, Finding, History, News, Report, Subject};
-use smr_plan::units::{DAY_MS, Kind, Quantity, SECOND_MS};
-use smr_plan::words::WIDTH;
+use smr_text::shell::quoted;
+use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
+use smr_text::words::WIDTH;
 
 use super::subject::{Builds, RuleFlags, description_in};
 use super::trial::histories_in;

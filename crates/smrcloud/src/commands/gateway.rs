@@ -11,7 +11,7 @@ use rustls::ServerConfig;
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
 use smr_node::files;
-use smr_plan::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
+use smr_text::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
 use smr_transport::pem::{self, Credentials};
 use smr_wire::{ClientId, ServiceId};
 use tokio::net::TcpListener;

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
-use smr_cloud::words::utc;
 use smr_crypto::PublicKey;
 use smr_offer::documents::Identity;
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use crate::arguments::own_name;

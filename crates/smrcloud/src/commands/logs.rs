@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::{Value, json};
 use smr_cloud::logs::Line;
-use smr_cloud::words::listed;
+use smr_text::replicas::listed;
 use smr_wire::ReplicaId;
 
 use crate::administration::{Administration, Anywhere};

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::Mode;
-use smr_cloud::words::utc;
 use smr_ledger::Operation;
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;
 

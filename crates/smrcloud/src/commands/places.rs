@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use smr_offer::documents::{Draining, PlaceRoom};
 use smr_plan::PlaceName;
-use smr_plan::words::counted;
+use smr_text::words::counted;
 use ureq::http::Method;
 
 use super::size::{bytes_in_words, cores_in_words};

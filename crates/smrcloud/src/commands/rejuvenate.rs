@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_admin::operations::rejuvenation::{EVERY_MS, Rejuvenation};
 use smr_admin::operations::replace;
-use smr_plan::units::{Kind, Quantity};
+use smr_text::units::{Kind, Quantity};
 
 use crate::administration::{Administration, Anywhere};
 use crate::output::{Output, Trouble};

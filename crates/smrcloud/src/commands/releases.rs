@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Deserialize;
-use smr_cloud::words::utc;
 use smr_ledger::Release;
+use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use crate::administration::{Administration, Anywhere};

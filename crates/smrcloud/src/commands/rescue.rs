@@ -15,7 +15,7 @@ use smr_cloud::rescue::{
 };
 use smr_node::files::{Secrecy, write_atomically};
 use smr_plan::Durability;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
 

@@ -14,7 +14,7 @@ use smr_consensus::registry::PROTOCOLS;
 use smr_sim::adversary::MISDEEDS;
 use smr_sim::trace::Trace;
 use smr_sim::{Campaign, Failure, Misdeed, Regions};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use self::many::{Found, Totals, run_all, run_one};
 use crate::input;

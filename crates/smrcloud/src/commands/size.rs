@@ -2,8 +2,8 @@
 
 use clap::Args;
 use smr_offer::documents::MEMORY_BYTES;
-use smr_plan::units::{Kind, Quantity};
 use smr_plan::{Cores, Millicores};
+use smr_text::units::{Kind, Quantity};
 
 use crate::output::Trouble;
 

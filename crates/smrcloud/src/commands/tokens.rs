@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use smr_cloud::words::utc;
 use smr_ledger::{Name, Role, Token};
 use smr_offer::documents::{IssuedToken, NewToken, VALID_SECONDS};
-use smr_plan::units::{Kind, Quantity, SECOND_MS};
+use smr_text::time::utc;
+use smr_text::units::{Kind, Quantity, SECOND_MS};
 use smr_wire::Timestamp;
 use ureq::http::Method;
 

@@ -12,9 +12,9 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_plan::planner::LIMITS;
-use smr_plan::units::{Kind, Quantity};
-use smr_plan::words::{WIDTH, wrap};
 use smr_serial::Anomaly;
+use smr_text::units::{Kind, Quantity};
+use smr_text::words::{WIDTH, wrap};
 use smr_trial::{Printed, Program, Trial};
 
 use super::subject::{Builds, RuleFlags, description_in};
@@ -145,7 +145,7 @@ fn converse(session: &mut Session, output: Output) -> Result<Found, Trouble> {
 fn note_findings(report: &Report, prefix: &str, output: Output) {
     let messages = report.anomalies.iter().map(|anomaly| &anomaly.message);
     let parked = Vec::from_iter(report.parked.iter().map(|timer| {
-        let (command, reason) = (smr_transport::untrusted::one_line(&timer.command), timer.reason.as_deref());
+        let (command, reason) = (smr_text::untrusted::one_line(&timer.command), timer.reason.as_deref());
         format!("parked: `{command}`: {}", reason.unwrap_or_default())
     }));
     for text in messages.chain(&report.undecided).chain(&parked) {

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_client::{Client, StreamEvent};
-use smr_cloud::words::utc;
 use smr_gateway::event_json;
+use smr_text::time::utc;
 use smr_wire::stream::Start;
 
 use crate::output::{Output, Trouble, stream};

@@ -12,7 +12,7 @@ use smr_crypto::PublicKey;
 use smr_node::clock;
 use smr_node::files::Secrecy;
 use smr_plan::ZoneName;
-use smr_plan::units::{DAY_MS, HOUR_MS, Kind, Quantity};
+use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity};
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::deployment_words;
@@ -111,7 +111,7 @@ fn grant(
         _ => Kind::Duration.show(valid_ms),
     };
     let words = |shown: &Granted| {
-        let (file, replicas) = (shown.file.display(), smr_cloud::words::listed(&shown.replicas));
+        let (file, replicas) = (shown.file.display(), smr_text::replicas::listed(&shown.replicas));
         format!(
             "{file} lets the supervisor of {zone} start and readmit replicas {replicas} for {valid}.\n\
              On its machine: smrcloud zone supervise {file}"

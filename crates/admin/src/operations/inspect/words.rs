@@ -1,8 +1,8 @@
 //! An inspection as text. Each item takes one line, whatever its bytes are.
 
 use smr_cloud::inspect::{Inspection, Listing, Shown};
-use smr_cloud::words::span;
-use smr_transport::untrusted::for_terminal;
+use smr_text::time::span;
+use smr_text::untrusted::for_terminal;
 
 /// Most characters of a value or command in a list.
 pub(super) const CHARS_MAX: usize = 200;

@@ -3,7 +3,7 @@
 use smr_cloud::promises::Amount;
 use smr_cloud::status::CommandCost;
 use smr_node::command_times::{CommandTimes, LATENCY_BOUNDS_US, VerbTimes};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::ReplicaId;
 
 /// Most verbs that the table shows. `--json` has all.

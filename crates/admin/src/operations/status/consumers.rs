@@ -1,7 +1,7 @@
 //! The table of consumers, for `status` and `consumers`.
 
-use smr_cloud::words::utc;
-use smr_transport::untrusted::one_line;
+use smr_text::time::utc;
+use smr_text::untrusted::one_line;
 use smr_wire::Timestamp;
 use smr_wire::delivery::DeliveryStatus;
 use smr_wire::stream::ConsumerStatus;

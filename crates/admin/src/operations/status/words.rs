@@ -3,14 +3,14 @@
 use smr_cloud::Diagnosis;
 use smr_cloud::problem::Watch;
 use smr_cloud::status::{DOWN, ReplicaStatus, ServiceStatus};
-use smr_cloud::words::span;
 use smr_crypto::Digest;
 use smr_node::trusted::CoreStatus;
 use smr_node::tuned::Tuned;
 use smr_node::{Cause, ExitReport, clock};
-use smr_plan::words::WIDTH;
 use smr_plan::{Application, Atomicity, Blueprint};
-use smr_transport::untrusted::one_line;
+use smr_text::time::span;
+use smr_text::untrusted::one_line;
+use smr_text::words::WIDTH;
 use smr_wire::ReplicaId;
 
 use super::{command_times, core_use, promises};

@@ -3,11 +3,10 @@
 use std::fmt;
 
 use serde::Serialize;
-use smr_plan::units::{Kind, MINUTE_MS};
 use smr_plan::wishes::BILLION;
-use smr_plan::words::percent;
-
-use crate::words::span;
+use smr_text::time::span;
+use smr_text::units::{Kind, MINUTE_MS};
+use smr_text::words::percent;
 
 /// It is displayed rounded, and serialized in its base unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]

@@ -1,4 +1,4 @@
-use smr_plan::units::{DAY_MS, HOUR_MS, MINUTE_MS};
+use smr_text::units::{DAY_MS, HOUR_MS, MINUTE_MS};
 use smr_wire::Slot;
 
 use super::Standing::{Broken, Kept, Unmeasured};

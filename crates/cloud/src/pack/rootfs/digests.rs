@@ -94,7 +94,7 @@ impl<'a> Verifier<'a> {
 
     fn differs(&mut self, how: &str) -> io::Result<()> {
         let text =
-            format!("fails verification: {}; save or copy it again", smr_transport::untrusted::one_line(how));
+            format!("fails verification: {}; save or copy it again", smr_text::untrusted::one_line(how));
         match self.mismatch {
             Mismatch::Refused => return Err(io::Error::other(format!("it {text}"))),
             Mismatch::Warned => self.warnings.push(format!("The image {text}.")),

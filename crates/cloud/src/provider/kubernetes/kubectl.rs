@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use smr_plan::Cluster;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;

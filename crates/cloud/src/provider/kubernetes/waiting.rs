@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::time::{Instant, sleep};
 
 use super::facts::{Pod, text};

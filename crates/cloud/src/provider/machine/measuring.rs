@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use smr_node::files::private_dir;
 use smr_node::program;
 use smr_plan::Durability;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;

@@ -2,7 +2,7 @@
 
 use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
 use smr_app::state::{MigrationKind, MigrationReport};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::planner::news::Progress;
 use crate::reconciler::administrator::Administrator;

@@ -1,7 +1,7 @@
 //! Decides whether a release continues although its rehearsal has failed.
 
 use smr_app::host::release::Report;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use crate::provider::rehearsal::{Found, Rehearsal};
 use crate::state::options::{Consent, DeployOptions};

@@ -10,7 +10,8 @@ use smr_node::identity::stored_identity;
 use smr_node::replay::{DIFFERS, Draft, Endless, VERB, accept_changes, endless, result};
 use smr_replica::system::SystemState;
 use smr_replica::{Configuration, Genesis, Order, Snapshot, Version};
-use smr_transport::untrusted::one_line;
+use smr_text::replicas::names;
+use smr_text::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 use tokio::process::Command;
 
@@ -24,7 +25,6 @@ use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
 use crate::state::refusal::CAUSE;
 use crate::state::service::{ServiceDir, remove_tree};
-use crate::words::names;
 
 /// Exit code of programs that do not know this command, because they were built with an earlier release.
 const UNKNOWN: i32 = 2;

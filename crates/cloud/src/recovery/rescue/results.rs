@@ -10,9 +10,8 @@ use smr_consensus::record::Results;
 use smr_crypto::Digest;
 use smr_replica::system::history_after;
 use smr_replica::witness::abridged;
+use smr_text::replicas::names;
 use smr_wire::{ReplicaId, Slot};
-
-use crate::words::names;
 
 #[derive(Debug, Default)]
 pub(super) struct Expected {

@@ -1,6 +1,6 @@
 //! The report of a rescue, for people.
 
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 
 use super::judgement::{About, Conflict, Judgement, Proven};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use smr_app::CommandOutcome;
 use smr_app::declared::{MARK, decode};
 use smr_crypto::Digest;
-use smr_transport::untrusted::for_terminal;
+use smr_text::untrusted::for_terminal;
 use smr_wire::Slot;
 
 /// Most verbs with a count of their own. Clients choose the first words of their commands.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, PageReader, Section, State, is_differing};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 const MIGRATES: &str = "smrcloud: migrates";
 

@@ -1,10 +1,10 @@
 use std::fmt::Write as _;
 
 use proptest::prelude::*;
+use smr_text::words::WIDTH;
 
 use super::*;
 use crate::planner::tests::all_protocols;
-use crate::words::WIDTH;
 
 /// A description with places from lines such as `name = "a"`, which are separated by empty lines.
 fn planned(against: &str, faults: u16, places: &str) -> Result<Blueprint, String> {

@@ -8,7 +8,7 @@ use smr_plan::calibration::MeasuredPlace;
 use smr_plan::place::Host;
 use smr_plan::{Description, Durability, Place, PlaceKind, PlaceName};
 use smr_predict::capacity::Machine;
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
 
 use super::progress;
 use crate::commands::measure;

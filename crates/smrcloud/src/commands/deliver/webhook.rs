@@ -6,8 +6,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use ring::hmac;
 use serde_json::json;
 use smr_client::StreamEvent;
-use smr_cloud::words::utc;
 use smr_plan::place::Host;
+use smr_text::time::utc;
 use ureq::Agent;
 use ureq::http::{StatusCode, Uri};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use smr_cloud::compare::{CompareError, Compared, NotCompared, Side, compare};
 use smr_node::comparison::{Change, Comparison, ShownReply, VerbCount};
-use smr_plan::words::{WIDTH, counted};
-use smr_transport::untrusted::one_line;
+use smr_text::untrusted::one_line;
+use smr_text::words::{WIDTH, counted};
 
 use crate::commands::plan;
 use crate::input::directory_of;

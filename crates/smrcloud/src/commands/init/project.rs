@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde_json::Value;
-use smr_cloud::words::quoted;
 use smr_plan::ServiceName;
+use smr_text::shell::quoted;
 
 use super::template::{GITIGNORE, Language, PACKAGE_JSON, SDK, description_file};
 use crate::arguments::own_name;

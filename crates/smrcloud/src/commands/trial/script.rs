@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use smr_commands::form;
 use smr_gateway::command_of;
-use smr_plan::units::{Kind, Quantity};
+use smr_text::units::{Kind, Quantity};
 
 const PASS: Quantity = Quantity { kind: Kind::Duration, bare: Some(1), range: 0..=u64::MAX, example: "10s" };
 

@@ -1,21 +1,8 @@
-//! Phrases that several messages share.
+//! Durations and points in time, for messages.
 
-use smr_wire::{ReplicaId, Timestamp};
+use smr_wire::Timestamp;
 
-/// "Replica 2", "Replicas 0 and 3". `None` without replicas.
-pub(crate) fn names<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> Option<String> {
-    let names: Vec<String> = replicas.into_iter().map(ToString::to_string).collect();
-    match names.as_slice() {
-        [] => None,
-        [one] => Some(format!("Replica {one}")),
-        [first @ .., last] => Some(format!("Replicas {} and {last}", first.join(", "))),
-    }
-}
-
-pub fn listed<'a>(replicas: impl IntoIterator<Item = &'a ReplicaId>) -> String {
-    replicas.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
-
+/// A duration, rounded down to one unit: "90 s", "3 h".
 pub fn span(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {
@@ -40,10 +27,4 @@ pub fn utc(time: Timestamp) -> String {
     }
     let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
     format!("{year}-{month:02}-{:02} {hour:02}:{minute:02}:{second:02}", days + 1)
-}
-
-/// The word that a shell reads as `text`.
-pub fn quoted(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

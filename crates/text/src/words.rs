@@ -1,6 +1,6 @@
 //! Text for people: wrapped lines, harmless quotes, and suggestions for misspelt names.
 
-use smr_replica::Settings;
+use std::collections::BTreeMap;
 
 /// Columns of the terminal for which text is wrapped.
 pub const WIDTH: usize = 80;
@@ -39,7 +39,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
 
 /// Settings as in a description, in one line.
 #[must_use]
-pub fn values(settings: &Settings) -> String {
+pub fn values(settings: &BTreeMap<String, u64>) -> String {
     settings.iter().map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(", ")
 }
 

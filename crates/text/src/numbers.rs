@@ -94,7 +94,7 @@ pub fn price_cents(text: &str) -> Result<u64, BadNumber> {
 }
 
 /// `text` with a point for its decimal comma. A comma before three digits may mark thousands, and stays.
-pub(crate) fn with_point(text: &str) -> String {
+pub fn with_point(text: &str) -> String {
     let digits = |after: &str| after.bytes().take_while(u8::is_ascii_digit).count();
     match text.split_once(',') {
         Some((before, after)) if before.trim() == "0" || !matches!(digits(after), 0 | 3) => {
@@ -105,7 +105,10 @@ pub(crate) fn with_point(text: &str) -> String {
 }
 
 /// Refuses a text that begins with a number such as `2.000`, which many people read as two thousand.
-pub(crate) fn unambiguous(text: &str) -> Result<(), String> {
+///
+/// # Errors
+/// The text can be read as two different numbers.
+pub fn unambiguous(text: &str) -> Result<(), String> {
     let (before, after) = text.trim().split_once('.').unwrap_or_default();
     let may_be_thousands = before.len() <= 3 && before.parse::<u16>().is_ok_and(|thousands| thousands > 0);
     match may_be_thousands && after.bytes().take_while(u8::is_ascii_digit).count() == 3 {
@@ -151,7 +154,7 @@ fn grouped(text: &str) -> Result<f64, String> {
 }
 
 /// Digits with at most one point. Rust's parser would accept `inf` and `1e9`, too.
-pub(crate) fn decimal(text: &str) -> Option<f64> {
+pub fn decimal(text: &str) -> Option<f64> {
     text.parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit() || b == b'.'))
 }
 

@@ -127,7 +127,8 @@ impl Kind {
         format!("{} {}", value / unit, names[0])
     }
 
-    pub(crate) fn noun(self) -> &'static str {
+    /// Its name in a message.
+    pub fn noun(self) -> &'static str {
         self.choose("duration", "duration", "size")
     }
 

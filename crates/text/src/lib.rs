@@ -1,0 +1,19 @@
+//! Text that people type or read. All of it is pure.
+//!
+//! - Reading: [`units`] has durations and sizes, and [`numbers`] shares, rates and prices. A [`problem`] is
+//!   an error in a file, with its position and a correction.
+//! - Writing: [`words`] wraps, quotes and suggests spellings. [`time`], [`replicas`] and [`shell`] have
+//!   parts of messages. [`untrusted`] makes text from other programs safe to print.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+
+#![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
+
+pub mod numbers;
+pub mod problem;
+pub mod replicas;
+pub mod shell;
+pub mod time;
+pub mod units;
+pub mod untrusted;
+pub mod words;
