@@ -40,7 +40,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_remote::Rules;
 
 use crate::confinement::CannotConfine;

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use smr_crypto::Digest;
+use smr_os::files::FileError;
 use smr_replica::Halt;
 use smr_replica::programs::OtherProgram;
 use smr_replica::version::Outdated;
@@ -16,7 +17,6 @@ use tokio::sync::mpsc;
 use tracing::error;
 
 use crate::dir::delivered;
-use crate::dir::files::FileError;
 use crate::trusted::CoreError;
 
 /// Why a replica ended without an order to stop.

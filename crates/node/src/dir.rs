@@ -4,7 +4,6 @@ pub mod addresses;
 pub mod administrator;
 pub mod damages;
 pub mod delivered;
-pub mod files;
 pub mod identity;
 pub mod initial_state;
 pub mod local;

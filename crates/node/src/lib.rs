@@ -39,8 +39,7 @@ pub use admin::{backup, monitoring, operator, statement, tuned};
 #[doc(hidden)]
 pub use dir::delivered;
 pub use dir::{
-    addresses, administrator, damages, files, identity, initial_state, local, members, program, rewritten,
-    sealing,
+    addresses, administrator, damages, identity, initial_state, local, members, program, rewritten, sealing,
 };
 pub use metrics::{command_times, memory, slot_times};
 pub use net::{budget, handshakes, inbox, limits, outbox};
@@ -50,6 +49,8 @@ pub use process::{
 #[cfg(feature = "misbehave")]
 pub use run::misbehave;
 pub use run::{applications, node, threads};
+#[doc(inline)]
+pub use smr_os::files;
 pub use trusted::stall;
 
 pub use admin::program_fault::{ProgramFault, ProgramFaultKind};

@@ -23,12 +23,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use smr_crypto::Digest;
+use smr_os::files::{FileError, Secrecy, write_atomically};
 use smr_replica::Genesis;
 use smr_wire::Slot;
 
 use self::files::Files;
 use crate::alarm::{Alarm, Ended};
-use crate::dir::files::{FileError, Secrecy, write_atomically};
 
 /// In the directory of a replica.
 pub(crate) const STORE_DIR: &str = "store";

@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 use smr_cloud::{DeployError, Record, RecordStore, ServiceDir, releases};
 use smr_ledger::{Name, Service, Sha256, Stored};
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
 
 use crate::key::Key;

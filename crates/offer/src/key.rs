@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey};
 use smr_ledger::{Name, Reason, Refusal, Sealed};
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;
 

@@ -10,7 +10,7 @@ use std::time::Instant;
 use smr_cloud::Home;
 use smr_ledger::commands::{AddToken, Found, ListPlaces, SetPlaces};
 use smr_ledger::{DAY_MS, Name, Role};
-use smr_node::files::{Secrecy, private_dir, write_atomically};
+use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_plan::{Place, PlaceKind, PlaceName};
 use smr_wire::Descriptor;
 use tokio::net::TcpListener;

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use smr_cloud::Home;
 use smr_cloud::restore::{Backup, Build};
-use smr_node::files::private_dir;
+use smr_os::files::private_dir;
 use smr_plan::ServiceName;
 use tempfile::NamedTempFile;
 

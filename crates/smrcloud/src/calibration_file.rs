@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde_json::Value;
-use smr_node::files::{Secrecy, write_atomically};
+use smr_os::files::{Secrecy, write_atomically};
 use smr_plan::{Calibration, Description};
 use smr_text::untrusted::one_line;
 

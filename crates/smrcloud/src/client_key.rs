@@ -8,7 +8,7 @@ use std::path::Path;
 
 use rustix::fs::{FsWord, StatVfsMountFlags, fstatfs, fstatvfs};
 use smr_crypto::{Digest, IdentityKey};
-use smr_node::files;
+use smr_os::files;
 use smr_text::problem::SECRET_KEY_PREFIX;
 use smr_transport::tls::system_seed;
 

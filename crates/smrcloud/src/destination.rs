@@ -10,7 +10,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use smr_node::files::{FileError, Secrecy};
+use smr_os::files::{FileError, Secrecy};
 
 use crate::input::{directory_of, is_dash};
 use crate::output::{Channel, Trouble};

@@ -4,7 +4,7 @@
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use smr_node::files;
+use smr_os::files;
 
 use crate::input;
 use crate::output::Trouble;

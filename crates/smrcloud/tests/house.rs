@@ -71,6 +71,7 @@ const EDGES: &[&str] = &[
     "client/src/connect",
     "transport/src",
     "docker/src",
+    "os/src",
     "mutate/src/pins",
     "mutate/src/runs",
 ];
@@ -236,8 +237,8 @@ fn clients_do_not_know_the_group() {
 }
 
 #[test]
-fn crypto_store_and_uds_know_nothing_of_replication() {
-    for name in ["crypto", "store", "uds"] {
+fn crypto_os_store_and_uds_know_nothing_of_replication() {
+    for name in ["crypto", "os", "store", "uds"] {
         let manifest = read(&crates().join(name).join("Cargo.toml"));
         // `mutate` serves tests only.
         let mut imports = own_dependencies(&manifest, |section| section.ends_with("dependencies"));

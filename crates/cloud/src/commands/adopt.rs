@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_crypto::PublicKey;
-use smr_node::files::{self, FileError, Secrecy};
 use smr_node::{administrator, clock, members};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
 use smr_replica::Genesis;
 use smr_replica::genesis::UnreadableGenesis;

@@ -6,7 +6,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 use serde::Serialize;
 use smr_node::comparison::Comparison;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_plan::{Application, Blueprint};
 use smr_wire::ReplicaId;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_app::host::release::Report;
-use smr_node::files::{self, Secrecy};
 use smr_node::log::LOG_FILE;
 use smr_node::trusted::tpm::Device;
+use smr_os::files::{self, Secrecy};
 use smr_plan::{Blueprint, ServiceName};
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};

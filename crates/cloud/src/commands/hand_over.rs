@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_node::files::FileError;
 use smr_node::program::digest;
+use smr_os::files::FileError;
 use smr_plan::{Atomicity, Blueprint};
 
 use crate::reconciler::described::{Answer, Described};

@@ -16,7 +16,7 @@ use blahaj::{Share, Sharks};
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_node::administrator;
-use smr_node::files::{self, FileError};
+use smr_os::files::{self, FileError};
 use smr_plan::ServiceName;
 use zeroize::Zeroizing;
 

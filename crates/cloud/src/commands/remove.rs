@@ -366,7 +366,7 @@ mod tests {
         let (home, blueprint) = (Home::at(dir.path().join("home")), blueprint("kv", 1));
         let service = home.service(&blueprint.name);
         service.create().unwrap();
-        smr_node::files::private_dir(&service.replica(0)).unwrap();
+        smr_os::files::private_dir(&service.replica(0)).unwrap();
         let handle = Handle::Process { pid: 1, began: 0, boot: "another".to_owned(), dir: None };
         let mut record = Record::new(blueprint.clone());
         record.replicas.push(ReplicaRecord::new(handle));

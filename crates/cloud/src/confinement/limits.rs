@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{FileError, Secrecy, read_json, write_atomically};
+use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_plan::{Cores, Millicores, Place};
 use smr_text::untrusted::one_line;
 use tracing::warn;

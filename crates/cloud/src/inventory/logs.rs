@@ -87,8 +87,8 @@ mod tests {
     use crate::state::record::ReplicaRecord;
     use crate::state::service::Home;
     use crate::state::service::tests::blueprint;
-    use smr_node::files;
     use smr_node::log::LOG_FILE;
+    use smr_os::files;
     use std::fs;
     use std::io::Write;
 

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{FileError, Secrecy, read_json, write_atomically};
+use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_wire::ReplicaId;
 
 use crate::inventory::replica_health::ReplicaHealth;

@@ -12,7 +12,7 @@ use std::path::{Component, Path, PathBuf};
 
 use ring::digest::{Context, SHA256};
 use smr_crypto::Digest;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use tar::{Builder, EntryType, Header};
 
 use super::PackError;

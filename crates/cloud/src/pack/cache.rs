@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use smr_crypto::Digest;
-use smr_node::files::is_gone;
+use smr_os::files::is_gone;
 
 const MARK: &str = ".unpacked";
 

@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_plan::Commands;
 use smr_remote::Rules;
 use smr_text::untrusted::one_line;

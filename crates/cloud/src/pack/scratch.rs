@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use smr_node::files::{FileError, is_gone, private_dir};
+use smr_os::files::{FileError, is_gone, private_dir};
 
 /// Removes its directory when it is dropped.
 #[derive(Debug)]

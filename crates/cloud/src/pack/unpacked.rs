@@ -9,7 +9,7 @@ use std::process::Command;
 
 use smr_crypto::Digest;
 use smr_docker::is_in_base_image;
-use smr_node::files::{FileError, Secrecy, private_dir, write_atomically};
+use smr_os::files::{FileError, Secrecy, private_dir, write_atomically};
 
 use super::archive::way_up;
 use super::cache::Cached;

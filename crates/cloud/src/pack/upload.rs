@@ -15,7 +15,7 @@ use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{FileError, read_json};
+use smr_os::files::{FileError, read_json};
 use smr_plan::description::is_image_archive;
 use smr_plan::{Application, Commands, Transport};
 use smr_text::untrusted::one_line;

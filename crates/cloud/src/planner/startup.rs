@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::Serialize;
-use smr_node::files::FileError;
 use smr_node::local::Local;
+use smr_os::files::FileError;
 use smr_plan::{Blueprint, Choice};
 use smr_replica::Version;
 use smr_wire::ReplicaId;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use smr_docker::{Container, DATA, Engine, EngineError, ImageId, Network, Output, PROGRAM, Recipe, State};
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_plan::{Millicores, Place, PlaceKind, ServiceName, place};
 use smr_text::untrusted::one_line;
 use tokio::time::{Instant, sleep};

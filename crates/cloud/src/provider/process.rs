@@ -17,10 +17,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, pidfd_open, pidfd_send_signal, waitpid};
-use smr_node::files::{append, private_dir};
 use smr_node::log::LOG_FILE;
 use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
+use smr_os::files::{append, private_dir};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work, spawn};
 use crate::provider::machine::out_of_memory::Kills;

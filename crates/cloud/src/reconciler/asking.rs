@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use smr_docker::DATA;
 use smr_node::atomicity::{self, Declared};
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_plan::{Blueprint, Place, PlaceKind};
 use smr_text::untrusted::one_line;
 use tokio::process::Command;

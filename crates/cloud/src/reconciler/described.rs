@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rustix::fs::{Access, access};
 use smr_node::atomicity::{self, Declared};
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_plan::{Application, Atomicity, Blueprint};
 use tokio::time::timeout;
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use smr_crypto::Digest;
 use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
-use smr_node::files::{Secrecy, private_dir, write_atomically};
 use smr_node::program::digest;
+use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_plan::{Application, Blueprint, Fuzzing, ProgramCost};
 
 use super::described::Described;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use smr_crypto::Digest;
-use smr_node::files::FileError;
 use smr_node::program::digest;
+use smr_os::files::FileError;
 use smr_plan::{Application, Blueprint, Place};
 use smr_remote::Rules;
 

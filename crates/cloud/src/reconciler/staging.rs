@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use smr_app::state::MigrationKind;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;

@@ -21,8 +21,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use smr_node::clock;
-use smr_node::files::FileError;
 use smr_node::operator::OperatorError;
+use smr_os::files::FileError;
 use smr_plan::{Durability, ServiceName};
 use smr_wire::{ReplicaId, ServiceId, Slot};
 use tokio::time::Instant;

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Advice, fadvise};
 use rustix::process::{Signal, getpid, kill_process_group};
 use smr_node::clock;
-use smr_node::files::{self, FileError};
+use smr_os::files::{self, FileError};
 use smr_plan::{BackupSchedule, BackupTarget};
 use smr_text::units::Kind;
 use smr_text::untrusted::one_line;

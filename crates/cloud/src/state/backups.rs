@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::{BackupSchedule, BackupTarget, ServiceName};
 use smr_text::units::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use smr_wire::{Slot, Timestamp};

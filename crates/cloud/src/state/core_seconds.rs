@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::Millicores;
 use smr_wire::{ReplicaId, Timestamp};
 

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use smr_node::files::FileError;
 use smr_node::serve::GENESIS_FILE;
+use smr_os::files::FileError;
 use smr_wire::ReplicaId;
 
 use super::mounts::is_mount_point;

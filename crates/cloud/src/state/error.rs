@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
-use smr_node::files::FileError;
 use smr_node::trusted::tpm::Device;
+use smr_os::files::FileError;
 use smr_plan::{Blueprint, PlaceName, ServiceName};
 use smr_replica::genesis::BadGenesis;
 use smr_replica::programs::BUILDS_MAX;

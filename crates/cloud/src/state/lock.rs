@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use smr_node::files::{self, FileError, is_at};
+use smr_os::files::{self, FileError, is_at};
 
 use crate::state::record_store::{Lock, RecordStore};
 use crate::state::service::{ServiceDir, ServiceError};

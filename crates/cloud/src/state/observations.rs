@@ -2,7 +2,7 @@
 //! the supervisor, and `status` reads them.
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_text::units::{DAY_MS, MINUTE_MS};
 use smr_wire::Timestamp;
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use rustix::io::Errno;
-use smr_node::files::{FileError, check_writers_or_sticky};
+use smr_os::files::{FileError, check_writers_or_sticky};
 
 /// Makes temporary directories that only this user may enter. By default, their mode follows the umask.
 #[must_use]

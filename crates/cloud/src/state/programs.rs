@@ -17,8 +17,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
-use smr_node::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
 use smr_node::program::{digest, note, note_file};
+use smr_os::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
 

@@ -4,9 +4,9 @@ use std::any::Any;
 use std::path::PathBuf;
 
 use serde::Deserialize;
-use smr_node::files::{self, Secrecy};
 use smr_node::rewritten;
 use smr_node::serve::GENESIS_FILE;
+use smr_os::files::{self, Secrecy};
 
 use super::record::{RECORD_VERSION, Record};
 use super::service::{ServiceDir, ServiceError, entries};

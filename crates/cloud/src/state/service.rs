@@ -25,10 +25,10 @@ use std::iter;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::{IdentityKey, PublicKey};
-use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::{IdentityError, seed_file};
 use smr_node::members;
 use smr_node::serve::{GENESIS_BYTES_MAX, GENESIS_FILE};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
 use smr_replica::Genesis;
 use smr_replica::Reconfiguration;

@@ -16,8 +16,8 @@ mod supervision;
 use std::path::PathBuf;
 
 use smr_crypto::PublicKey;
-use smr_node::files::{FileError, private_dir};
 use smr_node::identity::{IdentityError, seed_file};
+use smr_os::files::{FileError, private_dir};
 use smr_plan::{ServiceName, ZoneName};
 use smr_replica::Version;
 use smr_transport::tls::ChannelKey;

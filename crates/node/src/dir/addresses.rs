@@ -10,14 +10,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::Member;
 use smr_transport::address::{Address, BadAddress};
 use smr_wire::ReplicaId;
 use smr_wire::client::Contact;
 use tokio::sync::watch;
 use tokio::time::sleep;
-
-use crate::dir::files::{self, FileError, Secrecy};
 
 /// In the directory of a replica: the addresses of all members, ordered by id.
 const ADDRESSES_FILE: &str = "addresses.json";

@@ -4,9 +4,8 @@
 use std::path::Path;
 
 use smr_crypto::PublicKey;
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::Genesis;
-
-use crate::dir::files::{self, FileError, Secrecy};
 
 const FILE: &str = "administrator.json";
 

@@ -4,11 +4,11 @@ use std::fmt::Display;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use smr_os::files::{self, Secrecy};
 use smr_wire::Timestamp;
 use tracing::warn;
 
 use crate::clock::clock;
-use crate::dir::files::{self, Secrecy};
 
 /// A replica writes this file to its directory.
 pub const DAMAGES_FILE: &str = "disk-damages.json";

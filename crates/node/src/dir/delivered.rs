@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 
-use super::files::{FileError, Secrecy, read_json, write_atomically};
 use super::program;
 
 /// In the directory of a replica.

@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::boot::Evidence;
 use smr_crypto::dkg::{DealingSeed, DecryptionKey, EncryptionKey};
 use smr_crypto::{IdentityKey, PublicKey};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::{KeyChange, Member, Secrets};
 use smr_transport::tls::ChannelKey;
 use zeroize::Zeroizing;
 
-use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::sealing::{SealingKey, Unsealable};
 
 /// The files of the seeds that every replica has, in their order in a backup.

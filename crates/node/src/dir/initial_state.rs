@@ -7,10 +7,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use smr_app::state::Chunk;
+use smr_os::files::{self, FileError};
 use smr_replica::Genesis;
 use smr_replica::initial_state::InitialState;
-
-use crate::dir::files::{self, FileError};
 
 /// In the directory of a replica.
 pub const INITIAL_FILE: &str = "initial.state";

@@ -10,10 +10,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smr_app::Strategy;
 use smr_crypto::PublicKey;
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::Settings;
 use smr_wire::ClientId;
-
-use crate::dir::files::{self, FileError, Secrecy};
 
 /// In the directory of a replica.
 const CLIENTS_FILE: &str = "clients.json";

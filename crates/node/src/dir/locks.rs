@@ -6,7 +6,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::dir::files::{FileError, is_gone, nofollow};
+use smr_os::files::{FileError, is_gone, nofollow};
 
 /// Time limit for taking a lock. It is not zero because [`is_locked`] holds the lock for a moment.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use smr_crypto::PublicKey;
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::{Genesis, Member, Reconfiguration};
 
 use crate::dir::administrator;
-use crate::dir::files::{self, FileError, Secrecy};
 
 const MEMBERS_FILE: &str = "members.bin";
 

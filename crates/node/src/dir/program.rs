@@ -10,9 +10,8 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_os::files::{FileError, Secrecy, is_gone, nofollow, write_atomically};
 use smr_replica::programs::{Right, Running};
-
-use crate::dir::files::{FileError, Secrecy, is_gone, nofollow, write_atomically};
 
 /// The file that this process runs, even if its name belongs to a later build by now.
 const THIS: &str = "/proc/self/exe";

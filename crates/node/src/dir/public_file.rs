@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::{Incarnations, Version};
 use smr_wire::client::FaultModel;
 
-use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::identity::Public;
 use crate::dir::rewritten;
 

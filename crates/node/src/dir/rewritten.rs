@@ -14,8 +14,8 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
+use smr_os::files::{self, FileError, Secrecy, check_secret, is_at, read_open, sync_names};
 
-use crate::dir::files::{self, FileError, Secrecy, check_secret, is_at, read_open, sync_names};
 use crate::dir::locks::lock;
 
 /// A version that is larger than the current one by up to this many bytes also fits on a full disk.
@@ -90,8 +90,9 @@ fn open_spare(spare: &Path) -> Result<File, FileError> {
 
 #[cfg(test)]
 mod tests {
+    use smr_os::files::read_secret;
+
     use super::*;
-    use crate::dir::files::read_secret;
     use std::os::unix::fs::MetadataExt;
 
     #[test]

@@ -12,12 +12,12 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_os::files::{self, FileError, nofollow, private_dir};
 use smr_replica::CannotResume;
 use smr_store::{OpenError, StoreError};
 use smr_text::untrusted::one_line;
 
 use crate::alarm::Ended;
-use crate::dir::files::{self, FileError, nofollow, private_dir};
 use crate::process::serve::{NodeError, Stopped};
 use crate::run::node::StartError;
 use crate::store::recovery::DiskError;

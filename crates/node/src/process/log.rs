@@ -15,13 +15,12 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Mutex;
 
+use smr_os::files::nofollow;
 use smr_text::untrusted::for_terminal;
 use tracing::warn;
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::debug_fn;
-
-use crate::dir::files::nofollow;
 
 use format::Json;
 pub use format::{BadFormat, LogFormat};

@@ -23,6 +23,7 @@ use smr_consensus::evidence::decision;
 use smr_consensus::record::Results;
 use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, Record, SystemEntry, Written};
 use smr_crypto::Verifier;
+use smr_os::files::{self, Secrecy};
 use smr_replica::initial_state::InitialState;
 use smr_replica::programs::Right;
 use smr_replica::system::SystemCommand;
@@ -31,7 +32,6 @@ use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Snapshot};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use self::run::{Ending, Run};
-use crate::dir::files::{self, Secrecy};
 use crate::dir::identity::Identity;
 use crate::dir::initial_state;
 use crate::dir::members;

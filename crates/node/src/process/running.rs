@@ -5,7 +5,8 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::dir::files::{FileError, private_dir};
+use smr_os::files::{FileError, private_dir};
+
 use crate::dir::locks;
 use crate::store;
 

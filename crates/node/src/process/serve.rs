@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::genesis::BadGenesis;
 use smr_replica::{CannotResume, Genesis, Incarnations, Member, Version};
 use smr_transport::address::Advertised;
@@ -31,7 +32,6 @@ use crate::alarm::Ended;
 use crate::dir::RAN_FILE;
 use crate::dir::addresses::Addresses;
 use crate::dir::administrator;
-use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::identity::{Identity, IdentityError, Public};
 use crate::dir::initial_state;
 use crate::dir::local::Local;

@@ -10,7 +10,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 
 const FILE: &str = "threads.json";
 const FILE_BYTES_MAX: usize = 64;

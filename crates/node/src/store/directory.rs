@@ -10,9 +10,9 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
+use smr_os::files::{FileError, Secrecy, private_dir, sync_names, write_atomically};
 
 use super::LIFE_FILE;
-use crate::dir::files::{FileError, Secrecy, private_dir, sync_names, write_atomically};
 
 /// A bad sector makes at least so many bytes unreadable.
 const PAGE_BYTES: usize = 4096;

@@ -14,9 +14,9 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::{AtFlags, renameat, statat};
 use rustix::io::{pread, retry_on_intr};
 use smr_crypto::Digest;
+use smr_os::files::{FileError, private_dir};
 use smr_store::{Disk, FileEntry, is_damaged, last_record};
 
-use crate::dir::files::{FileError, private_dir};
 use crate::dir::locks;
 use crate::metrics::waits::DiskWait;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::PublicKey;
+use smr_os::files::private_dir;
 use smr_replica::{Dump, Genesis, Snapshot};
 use smr_store::Store;
 use smr_wire::ReplicaId;
@@ -15,7 +16,6 @@ use super::files::Files;
 use super::keeper::State;
 use super::recovery::{DiskError, Unnamed, begin};
 use super::{STORE_DIR, adopt};
-use crate::dir::files::private_dir;
 
 /// Creates the store of replica `me` in its directory `dir`, for this incarnation, with a `state` and later
 /// `records`. Without a state, the log begins with the service.

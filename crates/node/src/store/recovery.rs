@@ -9,6 +9,7 @@ use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, PublicKey};
+use smr_os::files::{FileError, Secrecy, read, write_atomically};
 use smr_replica::snapshot::NoState;
 use smr_replica::{Found, Genesis, Snapshot};
 use smr_store::{Damage, Disk as _, FoundCheckpoint, OpenError, Store, StoreConfig, StoreError};
@@ -19,7 +20,6 @@ use super::directory::{contents, remove};
 use super::files::Files;
 use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, put_aside};
 use crate::dir::damages::Damages;
-use crate::dir::files::{FileError, Secrecy, read, write_atomically};
 
 /// Minimum size of a log segment in bytes. Each segment has room for at least two records of the maximum
 /// size.

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use smr_crypto::PublicKey;
 use smr_crypto::boot::Evidence;
+use smr_os::files::{self, FileError};
 use smr_replica::Genesis;
 use smr_wire::ReplicaId;
 
 use super::tpm::statement;
-use crate::dir::files::{self, FileError};
 
 /// The deployment writes this file: TPM evidence for each member's core, ordered by member.
 pub const BOOTS_FILE: &str = "boots.json";

@@ -7,8 +7,8 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::Args;
 use smr_cloud::agent::{self, AgentOptions, LISTENS, ServeError, TOKEN_VARIABLE};
 use smr_crypto::PublicKey;
-use smr_node::files::{append, private_dir};
 use smr_node::log;
+use smr_os::files::{append, private_dir};
 
 use crate::output::{Output, Trouble};
 use crate::services;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
-use smr_node::files::Secrecy;
+use smr_os::files::Secrecy;
 use smr_text::replicas::listed;
 
 use crate::destination::{Destination, Target};

@@ -10,7 +10,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustls::ServerConfig;
 use serde::Serialize;
 use smr_gateway::{Config, KeyLimits};
-use smr_node::files;
+use smr_os::files;
 use smr_text::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
 use smr_transport::pem::{self, Credentials};
 use smr_wire::{ClientId, ServiceId};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use smr_docker::{Context, Engine, EngineError, Recipe};
-use smr_node::files::Secrecy;
+use smr_os::files::Secrecy;
 
 use crate::destination::{Destination, Target};
 use crate::input::is_dash;

@@ -25,7 +25,7 @@ pub(crate) struct Operate {
 impl Operate {
     pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
         let (home, Operate { context, namespace, metrics }) = (services::home()?, self);
-        smr_node::files::private_dir(home.path()).map_err(Trouble::new)?;
+        smr_os::files::private_dir(home.path()).map_err(Trouble::new)?;
         smr_node::log::begin(&home.path().join("operator.log"));
         // After a signal the services continue, and the next operator repeats an interrupted change.
         let operating = smr_operator::operate(home, Kubectl { context, namespace }, metrics, stopped());

@@ -13,7 +13,7 @@ use smr_cloud::rescue::statement::Statement;
 use smr_cloud::rescue::{
     Choices, Key, Log as Commands, Report, RescueError, Rescued, examine, undo_unrecorded,
 };
-use smr_node::files::{Secrecy, write_atomically};
+use smr_os::files::{Secrecy, write_atomically};
 use smr_plan::Durability;
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use smr_node::files::{self, Secrecy};
+use smr_os::files::{self, Secrecy};
 use smr_plan::{Durability, PlaceKind, ServiceName};
 
 use crate::output::{Output, Trouble};

@@ -10,9 +10,9 @@ use smr_cloud::{
     Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, RecordStore,
     ServiceDir, Supervision, deploy, leave, remove, watch_of,
 };
-use smr_node::files::append;
 use smr_node::log;
 use smr_node::trusted::tpm::Device;
+use smr_os::files::append;
 use tokio::time::sleep;
 use tracing::info;
 

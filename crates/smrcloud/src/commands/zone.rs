@@ -10,7 +10,7 @@ use serde::Serialize;
 use smr_cloud::zone::{self, ZoneError, ZoneFile, ZoneKey, ZoneSupervision};
 use smr_crypto::PublicKey;
 use smr_node::clock;
-use smr_node::files::Secrecy;
+use smr_os::files::Secrecy;
 use smr_plan::ZoneName;
 use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity};
 use smr_wire::{ReplicaId, Timestamp};

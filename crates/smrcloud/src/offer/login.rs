@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{self, Secrecy};
+use smr_os::files::{self, Secrecy};
 use ureq::http::Uri;
 
 use crate::output::Trouble;

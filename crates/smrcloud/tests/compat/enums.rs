@@ -231,6 +231,9 @@ const _: fn(smr::text::BadWord) -> smr_app::text::BadWord = |same| same;
 /// The folders of the promised crates.
 const PROMISED: &[&str] = &["smr", "app", "client", "uds", "wire", "transport", "crypto", "node"];
 
+/// Sources of internal crates, each with the promised crate that re-exports them.
+const REEXPORTED: &[(&str, &str)] = &[("node", "os/src/files.rs")];
+
 /// Enums that no program of a user can match. `DiskError` has no public path, and the others exist only with
 /// the feature `misbehave`, which serves tests.
 const UNMATCHED: &[&str] = &["smr_node::DiskError", "smr_node::Attempt", "smr_node::Misbehaviour"];
@@ -238,8 +241,9 @@ const UNMATCHED: &[&str] = &["smr_node::DiskError", "smr_node::Attempt", "smr_no
 #[test]
 fn a_public_enum_of_a_promised_crate_is_released_or_non_exhaustive() {
     let (lines, mut found) = (lines(".rs"), Vec::new());
-    for folder in PROMISED {
-        let sources = Path::new("crates").join(folder).join("src");
+    let own = PROMISED.iter().map(|folder| (folder, Path::new(folder).join("src")));
+    for (folder, sources) in own.chain(REEXPORTED.iter().map(|(folder, sources)| (folder, sources.into()))) {
+        let sources = Path::new("crates").join(sources);
         let is_inside = |line: &&Line| line.file.ancestors().any(|above| above.ends_with(&sources));
         found
             .extend(exhaustive_enums(lines.iter().filter(is_inside)).into_iter().map(|name| (*folder, name)));

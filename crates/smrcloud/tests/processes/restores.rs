@@ -265,7 +265,7 @@ fn a_backup_passes_through_pipes_and_a_program_that_cannot_read_it_is_named_at_o
         ["kv", "bank"].map(|builtin| write_program(&service, builtin, env!("CARGO_BIN_EXE_smrcloud")));
     let (broken, passphrase) =
         (write_program(&service, "broken", "false"), service.home.path().join("passphrase"));
-    smr_node::files::write_new_secret(&passphrase, b"words").expect("a file");
+    smr_os::files::write_new_secret(&passphrase, b"words").expect("a file");
     let with_keys = ["--passphrase-file", path(&passphrase)];
     let description = "name = 'kv'\n[application]\nprogram = 'kv'\n[wish]\nfaults = 0\nagainst = 'crash'\n";
     fs::write(service.description(), description).expect("a file");

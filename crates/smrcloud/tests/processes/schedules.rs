@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use smr_node::files::write_new_secret;
+use smr_os::files::write_new_secret;
 
 use crate::processes::deployed::{Deployed, PAXOS, signal};
 use crate::processes::unattended::{is_alive, supervisor};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use smr_crypto::{Digest, PublicKey};
-use smr_node::files::FileError;
 use smr_node::program::digest;
+use smr_os::files::FileError;
 use smr_replica::ZoneGrant;
 use smr_text::untrusted::one_line;
 use smr_transport::dial::dial;

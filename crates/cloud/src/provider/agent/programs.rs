@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smr_crypto::Digest;
-use smr_node::files::{FileError, private_dir};
 use smr_node::program::{self, digest};
+use smr_os::files::{FileError, private_dir};
 use tokio::io::AsyncRead;
 
 use super::protocol::PROGRAM_BYTES_MAX;

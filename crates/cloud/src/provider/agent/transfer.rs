@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_node::files::{FileError, is_gone, private_dir};
 use smr_node::initial_state::INITIAL_FILE;
 use smr_node::serve::GENESIS_FILE;
 use smr_node::store::newest_slot;
+use smr_os::files::{FileError, is_gone, private_dir};
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::ServerStream;
 use tokio::fs::{File, OpenOptions};

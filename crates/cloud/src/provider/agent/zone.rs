@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use smr_crypto::PublicKey;
 use smr_node::clock;
-use smr_node::files;
 use smr_node::serve::{GENESIS_BYTES_MAX, GENESIS_FILE, PublicFile};
+use smr_os::files;
 use smr_replica::Genesis;
 use smr_transport::frame::read_frame;
 use smr_transport::tls::ServerStream;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use smr_crypto::Digest;
-use smr_node::files::{self, FileError, Secrecy};
+use smr_os::files::{self, FileError, Secrecy};
 
 const FILE: &str = "deposit";
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rustix::fs::statvfs;
 use smr_node::delivered;
-use smr_node::files::{FileError, Secrecy, is_gone, write_atomically};
 use smr_node::identity::sealed_seeds;
 use smr_node::log::LOG_FILE;
 use smr_node::node::finished::finished;
@@ -15,6 +14,7 @@ use smr_node::serve::{GENESIS_FILE, PublicFile};
 use smr_node::store::{adopt, discard, is_copy, stored_bytes, waits_for_disk};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
+use smr_os::files::{FileError, Secrecy, is_gone, write_atomically};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

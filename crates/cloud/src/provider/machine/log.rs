@@ -9,8 +9,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use smr_node::files::{self, FileError, is_gone};
 use smr_node::log::LOG_BYTES_MAX;
+use smr_os::files::{self, FileError, is_gone};
 
 /// A complete line of a log. Its text may come from other programs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

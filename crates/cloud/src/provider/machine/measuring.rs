@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use smr_node::files::private_dir;
 use smr_node::program;
+use smr_os::files::private_dir;
 use smr_plan::Durability;
 use smr_text::untrusted::one_line;
 use tokio::net::TcpStream;

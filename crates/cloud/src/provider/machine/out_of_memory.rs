@@ -9,7 +9,8 @@ use std::path::Path;
 
 use rustix::process::Signal;
 use smr_node::log::{BEGINS, LOG_FILE};
-use smr_node::{Cause, ExitReport, files};
+use smr_node::{Cause, ExitReport};
+use smr_os::files;
 
 /// The end of the log in which the line is looked for. Backtraces may follow it.
 const TAIL_BYTES: u64 = 64 << 10;

@@ -78,7 +78,7 @@ async fn a_replica_that_cannot_be_recorded_is_not_left_running() {
     let blueprint = blueprint("kv", 1);
     let service = Home::at(dir.path().join("home")).service(&blueprint.name);
     service.create().unwrap();
-    smr_node::files::private_dir(&service.replica(0)).unwrap();
+    smr_os::files::private_dir(&service.replica(0)).unwrap();
     let programs = Programs::of(&service);
     let program = Builds::new(programs.add(Path::new("/dev/null")).unwrap(), Vec::new());
     programs.run(&Runs::only(program)).unwrap();

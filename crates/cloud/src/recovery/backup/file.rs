@@ -18,7 +18,7 @@ use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_crypto::Digest;
-use smr_node::files::FileError;
+use smr_os::files::FileError;
 use smr_replica::initial_state::InitialState;
 use smr_replica::message::Offer;
 use smr_replica::programs::BUILDS_MAX;

@@ -8,7 +8,7 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
-use smr_node::files::{FileError, nofollow, private_dir};
+use smr_os::files::{FileError, nofollow, private_dir};
 use smr_plan::{Application, Blueprint};
 
 use crate::state::programs::Programs;

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::statvfs;
-use smr_node::files::{FileError, private_dir};
 use smr_node::identity::{IdentityError, write_seeds};
 use smr_node::sealing::OpeningKey;
 use smr_node::store::{adopt, is_copy};
+use smr_os::files::{FileError, private_dir};
 use smr_wire::ReplicaId;
 
 use super::{Draft, RescueError};

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use smr_crypto::IdentityKey;
 use smr_node::backup::Restored;
-use smr_node::files::{self, FileError, Secrecy};
 use smr_node::identity::{fresh_seed, stored_identity};
 use smr_node::{Identity, Public, administrator, clock, members};
+use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::Blueprint;
 use smr_replica::rescue::with_members;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};

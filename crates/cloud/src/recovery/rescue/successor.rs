@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use smr_crypto::Digest;
-use smr_node::files::{self, Secrecy};
+use smr_os::files::{self, Secrecy};
 use smr_plan::{Application, Blueprint};
 use smr_replica::initial_state::InitialState;
 use smr_replica::{Genesis, Snapshot};

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use smr_crypto::IdentityKey;
-use smr_node::files::{FileError, private_dir};
+use smr_os::files::{FileError, private_dir};
 use smr_plan::Blueprint;
 use smr_replica::programs::{Begins, Release};
 use smr_replica::system::SystemState;

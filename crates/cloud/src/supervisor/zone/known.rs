@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use smr_node::Public;
-use smr_node::files::{FileError, Secrecy, read_json, write_atomically};
+use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_plan::Blueprint;
 use smr_wire::{ReplicaId, ServiceId};
 

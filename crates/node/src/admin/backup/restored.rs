@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::restore::certified;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
 use smr_wire::ReplicaId;
 
 use crate::dir::administrator;
-use crate::dir::files::{self, FileError, Secrecy};
 use crate::dir::identity::{Identity, IdentityError, write_seeds};
 use crate::dir::members;
 use crate::dir::{GENESIS_FILE, RAN_FILE};

@@ -9,9 +9,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_wire::Slot;
 
-use crate::dir::files::{FileError, Secrecy, read_json, write_atomically};
 use crate::store::stamp;
 
 /// In the directory of a replica.

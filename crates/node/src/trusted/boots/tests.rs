@@ -1,9 +1,9 @@
 use smr_crypto::dkg::DecryptionKey;
 use smr_mutate::{Dice, runs, text};
+use smr_os::files::{Secrecy, write_atomically};
 use smr_replica::{FirstConfiguration, Member, Version};
 
 use super::*;
-use crate::dir::files::{Secrecy, write_atomically};
 
 /// Recorded from a software TPM, for a replica whose key consists of ones, and cores whose keys consist of 0,
 /// 1 and 2.

@@ -7,8 +7,8 @@ use smr_admin::Answer;
 use smr_cloud::backup::check_replaceable;
 use smr_crypto::Digest;
 use smr_ledger::{Backup, Rescue};
-use smr_node::files::Secrecy;
 use smr_offer::documents::Restore;
+use smr_os::files::Secrecy;
 use ureq::http::Method;
 
 use super::super::{backup, rescue, restore};

@@ -50,7 +50,7 @@ impl Service {
     pub(super) fn claim(name: &ServiceName) -> Result<Service, Trouble> {
         let home = services::home()?;
         let (dir, locks) = (home.service(name), home.path().join(MARK));
-        smr_node::files::private_dir(&locks).map_err(Trouble::new)?;
+        smr_os::files::private_dir(&locks).map_err(Trouble::new)?;
         let unusable = |error| Trouble::new(format!("cannot lock a file in {}: {error}", locks.display()));
         let lock = File::create(locks.join(name.as_str())).map_err(unusable)?;
         match lock.try_lock() {

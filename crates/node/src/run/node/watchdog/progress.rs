@@ -11,10 +11,10 @@ use borsh::BorshDeserialize;
 use smr_app::Place;
 use smr_app::host::tentative::{Call, Root};
 use smr_app::host::{Failed, Measured, Meter};
+use smr_os::files;
 use smr_wire::{ClientId, Slot};
 
 use super::exits::{Attempt, Exits};
-use crate::dir::files;
 
 /// In the directory of a replica. It is never synced: its loss costs further exits, and no more.
 const FILE: &str = "executing.bin";

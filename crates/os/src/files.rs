@@ -19,7 +19,8 @@ pub enum Secrecy {
 }
 
 impl Secrecy {
-    pub(crate) fn mode(self) -> u32 {
+    #[doc(hidden)]
+    pub fn mode(self) -> u32 {
         match self {
             Secrecy::Public => 0o644,
             Secrecy::Secret => 0o600,
@@ -55,13 +56,15 @@ pub fn write_new_secret(path: &Path, bytes: &[u8]) -> Result<bool, FileError> {
 }
 
 /// Gives the file `from` the name `to`, durably.
-pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
+#[doc(hidden)]
+pub fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
     fs::rename(from, to).and_then(|()| sync_names(to)).map_err(|error| FileError::io(to, error))
 }
 
 /// Calls `replace` to put another file at `path`, and then overwrites the earlier one with zeros. If that one
 /// has another name as well, for example in a backup, it stays.
-pub(crate) fn erasing(path: &Path, replace: impl FnOnce() -> Result<(), FileError>) -> Result<(), FileError> {
+#[doc(hidden)]
+pub fn erasing(path: &Path, replace: impl FnOnce() -> Result<(), FileError>) -> Result<(), FileError> {
     // A file that is missing, read-only or a symbolic link is only replaced.
     let earlier = nofollow().open(path).ok();
     replace()?;
@@ -103,7 +106,8 @@ fn write_beside<T>(
 }
 
 /// Syncs the directory of `path`, so that the names in it are durable.
-pub(crate) fn sync_names(path: &Path) -> io::Result<()> {
+#[doc(hidden)]
+pub fn sync_names(path: &Path) -> io::Result<()> {
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
 }
@@ -160,7 +164,8 @@ pub fn read_json<T: DeserializeOwned>(path: &Path, bytes_max: usize) -> Result<O
 }
 
 /// Parses `bytes`, the contents of the file at `path`.
-pub(crate) fn parse_json<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, FileError> {
+#[doc(hidden)]
+pub fn parse_json<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, FileError> {
     serde_json::from_slice(bytes).map_err(|error| FileError::malformed(path, &error))
 }
 
@@ -333,7 +338,8 @@ impl FileError {
         FileError::Io { path: path.to_owned(), error }
     }
 
-    pub(crate) fn malformed(path: &Path, error: &impl ToString) -> FileError {
+    #[doc(hidden)]
+    pub fn malformed(path: &Path, error: &impl ToString) -> FileError {
         FileError::Malformed { path: path.to_owned(), error: error.to_string() }
     }
 }
@@ -361,7 +367,8 @@ fn check_owner(path: &Path, metadata: &Metadata) -> Result<(), FileError> {
     if owner == user { Ok(()) } else { Err(FileError::Owner { path: path.to_owned(), owner, user }) }
 }
 
-pub(crate) fn read_open(file: &File, path: &Path, bytes_max: usize) -> Result<Vec<u8>, FileError> {
+#[doc(hidden)]
+pub fn read_open(file: &File, path: &Path, bytes_max: usize) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     let read = file.take(bytes_max as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| FileError::io(path, error))?;
