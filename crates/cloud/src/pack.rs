@@ -11,6 +11,7 @@
 //! The *files* are those of the application itself, and are unpacked at each start. The *packages* are its
 //! dependencies. They are large and change seldom, so a machine unpacks them once.
 
+mod abi;
 mod archive;
 mod cache;
 mod command;
@@ -24,6 +25,7 @@ mod java;
 mod manifest;
 mod node;
 pub(crate) mod paced;
+mod packer;
 mod python;
 mod rootfs;
 mod scratch;
@@ -45,10 +47,11 @@ use smr_remote::Rules;
 
 use crate::confinement::CannotConfine;
 use archive::{BYTES_MAX, ENTRIES_MAX};
-pub(crate) use draft::{Draft, Packer};
+pub(crate) use draft::Draft;
 pub use image::Image;
 pub use manifest::{CommandLine, Manifest, Pinned};
 use paced::Paced;
+pub(crate) use packer::Packer;
 pub use scratch::Scratch;
 pub use unpacked::Unpacked;
 

@@ -17,8 +17,9 @@ use tar::{Builder, EntryType, Header};
 
 use super::PackError;
 use super::manifest::Tar;
-use super::node::MODULES;
 use super::spool::Part;
+
+pub(super) const MODULES: &str = "node_modules";
 
 /// For the files of an application, and again for its packages. Each release copies both.
 pub(super) const BYTES_MAX: u64 = 1 << 30;

@@ -11,39 +11,43 @@ use smr_plan::Commands;
 
 use super::archive::{Archive, BYTES_MAX, ENTRIES_MAX, real};
 use super::sources::Sources;
-use super::{CommandLine, Draft, PackError, Packer, java, node, python};
+use super::{CommandLine, Draft, Manifest, PackError, Packer, java, node, python};
 
-pub(super) fn resolve(
-    packer: &Packer<'_>,
-    commands: &Commands,
-    build: usize,
-    search: Option<&OsStr>,
-) -> Result<Draft, PackError> {
-    let base = real(&Path::new(".").join(packer.base))?;
-    // `plan` packs before the home exists.
-    let home = if packer.home.exists() { real(packer.home)? } else { packer.home.to_owned() };
-    let mut packages = Archive::default();
-    packages.leave_out(home.clone());
-    let line = CommandLine { is_confined: packer.is_confined, ..line(commands, build, &base, search)? };
-    let files = commands.files.iter().map(|file| below(file)).collect::<Result<BTreeSet<_>, _>>()?;
-    let mut named = Sources {
-        base,
-        line,
-        files,
-        imported: BTreeSet::new(),
-        left_out: vec![home],
-        packages,
-        warnings: Vec::new(),
-    };
-    let mut sources = named.clone();
-    match add_packages(&mut sources, packer).and_then(|()| complete(sources)) {
-        // Code that the description does not name may also be among the files.
-        Err(PackError::TooLarge(_)) => {
-            let what = format!("the packages, which have more than {BYTES_MAX} bytes or {ENTRIES_MAX} files");
-            named.stays_installed(&what, "Remove those that the application does not need");
-            complete(named)
+impl Packer<'_> {
+    /// `search` is the value of `PATH`, or `None` if only images have to have the interpreter.
+    pub(crate) fn command(
+        &self,
+        commands: &Commands,
+        build: usize,
+        search: Option<&OsStr>,
+    ) -> Result<Draft, PackError> {
+        let base = real(&Path::new(".").join(self.base))?;
+        // `plan` packs before the home exists.
+        let home = if self.home.exists() { real(self.home)? } else { self.home.to_owned() };
+        let mut packages = Archive::default();
+        packages.leave_out(home.clone());
+        let line = CommandLine { is_confined: self.is_confined, ..line(commands, build, &base, search)? };
+        let files = commands.files.iter().map(|file| below(file)).collect::<Result<BTreeSet<_>, _>>()?;
+        let mut named = Sources {
+            base,
+            line,
+            files,
+            imported: BTreeSet::new(),
+            left_out: vec![home],
+            packages,
+            warnings: Vec::new(),
+        };
+        let mut sources = named.clone();
+        match add_packages(&mut sources, self).and_then(|()| complete(sources)) {
+            // Code that the description does not name may also be among the files.
+            Err(PackError::TooLarge(_)) => {
+                let what =
+                    format!("the packages, which have more than {BYTES_MAX} bytes or {ENTRIES_MAX} files");
+                named.stays_installed(&what, "Remove those that the application does not need");
+                complete(named)
+            }
+            draft => draft,
         }
-        draft => draft,
     }
 }
 
@@ -157,4 +161,20 @@ pub(super) fn below(path: &str) -> Result<PathBuf, PackError> {
         _ => Err(PackError::Outside(path.to_owned())),
     };
     Path::new(path).components().filter(|part| *part != Component::CurDir).map(name).collect()
+}
+
+impl Manifest {
+    /// A warning if a rollback from `current` to this application leaves it with installed packages. Node.js
+    /// and Java may need none, but each Python has some.
+    pub(crate) fn warning_after(&self, current: &Manifest) -> Option<String> {
+        let name = self.line().filter(|line| line.packages.is_none())?.name();
+        let is_installed = name.components().count() == 1;
+        (is_installed && (current.packages().is_some() || python::is_interpreter(name))).then(|| {
+            format!(
+                "the earlier release has no copy of the packages of `{}`. It runs with those that are \
+                 installed now, which may have changed since",
+                name.display()
+            )
+        })
+    }
 }

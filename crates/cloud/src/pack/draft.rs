@@ -1,63 +1,17 @@
 //! A pack that is not written yet. A comparison with an existing pack needs no more than that.
 
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_os::files::FileError;
-use smr_plan::Commands;
 use smr_remote::Rules;
-use smr_text::untrusted::one_line;
 
 use super::archive::Archive;
 use super::manifest::Tar;
 use super::paced::Paced;
-use super::rootfs::Mismatch;
-use super::{Manifest, Pack, PackError, Pinned, Stored, command, image, rootfs};
-
-/// Finds what belongs into the packs of one description.
-pub(crate) struct Packer<'a> {
-    /// The directory of the description.
-    pub(crate) base: &'a Path,
-    /// The directory of all services. It has secret keys, and is never packed.
-    pub(crate) home: &'a Path,
-    /// The value of a variable in the shell of the user.
-    pub(crate) variable: &'a (dyn Fn(&str) -> Option<String> + Sync),
-    pub(crate) is_confined: bool,
-}
-
-impl Packer<'_> {
-    /// `search` is the value of `PATH`, or `None` if only images have to have the interpreter.
-    pub(crate) fn command(
-        &self,
-        commands: &Commands,
-        build: usize,
-        search: Option<&OsStr>,
-    ) -> Result<Draft, PackError> {
-        command::resolve(self, commands, build, search)
-    }
-
-    /// `name` is that of an archive, or of an image in the engine of this machine.
-    pub(crate) async fn image(&self, name: &str, rules: Rules) -> Result<Draft, PackError> {
-        let refused = |why: &str| PackError::ImageArchive { name: name.to_owned(), why: one_line(why) };
-        let is_archive = smr_plan::description::is_image_archive(name);
-        if self.is_confined {
-            let archive =
-                if is_archive { File::open(self.base.join(name)) } else { Ok(image::save(name).await?) };
-            let mismatch = if rules.is_strict { Mismatch::Refused } else { Mismatch::Warned };
-            return archive
-                .and_then(|archive| rootfs::draft(archive, mismatch))
-                .map_err(|error| refused(&error.to_string()));
-        }
-        let manifest = match image::contents(name).await {
-            Err(_) if is_archive => return Err(refused("it needs `confine = true` in [application]")),
-            contents => Manifest::Image(Pinned::Contents(contents?)),
-        };
-        Ok(Draft { manifest, files: Archive::default(), packages: Archive::default(), warnings: Vec::new() })
-    }
-}
+use super::{Manifest, Pack, PackError, Stored};
 
 pub(crate) struct Draft {
     /// It lacks the digest of the packages.

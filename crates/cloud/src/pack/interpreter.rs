@@ -1,13 +1,11 @@
 //! Asks an interpreter which native code it can load. An application may bring its own interpreter, so that
 //! of a confined command is asked in a sandbox.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use serde::{Deserialize, Serialize};
-
 use super::CommandLine;
+use super::abi::Abi;
 use crate::confinement::{Sandbox, View};
 
 /// Prints the fields of [`Python`], one a line.
@@ -24,36 +22,9 @@ for path in sys.path:
 const NODE: &str = "process.report.excludeNetwork = true; \
     `node-abi-${process.versions.modules}\\n${process.report.getReport().header.glibcVersionRuntime}`";
 
-/// What an interpreter offers to native code, or what such code needs.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Abi {
-    /// Such as `cpython-313-x86_64-linux-gnu`.
-    pub(super) tag: String,
-    /// The N of glibc 2.N, or 0 without glibc.
-    pub(super) glibc: u32,
-}
-
 impl Abi {
     pub(super) fn of_node(line: &CommandLine, node: &Path) -> Option<Abi> {
         Abi::read(&mut printed(line, node, ["-p", NODE])?.lines())
-    }
-
-    pub(super) fn loads(&self, needed: &Abi) -> bool {
-        self.tag == needed.tag && self.glibc >= needed.glibc
-    }
-
-    fn read<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Option<Abi> {
-        let (tag, libc) = (lines.next()?.to_owned(), lines.next()?);
-        Some(Abi { tag, glibc: libc.split('.').nth(1).and_then(|minor| minor.parse().ok()).unwrap_or(0) })
-    }
-}
-
-impl fmt::Display for Abi {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.glibc {
-            0 => f.write_str(&self.tag),
-            minor => write!(f, "{} with glibc 2.{minor}", self.tag),
-        }
     }
 }
 

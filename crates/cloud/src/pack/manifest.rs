@@ -7,8 +7,7 @@ use smr_crypto::Digest;
 use smr_plan::{Env, Transport};
 use smr_remote::Rules;
 
-use super::interpreter::Abi;
-use super::python;
+use super::abi::Abi;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -99,20 +98,6 @@ impl Manifest {
     #[must_use]
     pub fn is_confined(&self) -> bool {
         self.line().is_some_and(|line| line.is_confined)
-    }
-
-    /// A warning if a rollback from `current` to this application leaves it with installed packages. Node.js
-    /// and Java may need none, but each Python has some.
-    pub(crate) fn warning_after(&self, current: &Manifest) -> Option<String> {
-        let name = self.line().filter(|line| line.packages.is_none())?.name();
-        let is_installed = name.components().count() == 1;
-        (is_installed && (current.packages().is_some() || python::is_interpreter(name))).then(|| {
-            format!(
-                "the earlier release has no copy of the packages of `{}`. It runs with those that are \
-                 installed now, which may have changed since",
-                name.display()
-            )
-        })
     }
 
     pub(super) fn line(&self) -> Option<&CommandLine> {

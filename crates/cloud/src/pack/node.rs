@@ -11,12 +11,10 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::PackError;
-use super::archive::{Origin, children, is_hidden, real};
-use super::interpreter::Abi;
+use super::abi::Abi;
+use super::archive::{MODULES, Origin, children, is_hidden, real};
 use super::manifest::{Modules, Runtime};
 use super::sources::Sources;
-
-pub(super) const MODULES: &str = "node_modules";
 
 const PACKAGE_FILE: &str = "package.json";
 

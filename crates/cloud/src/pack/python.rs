@@ -8,9 +8,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::PackError;
+use super::abi::Abi;
 use super::archive::{Origin, children, real};
 use super::importable::{DEPTH_MAX, importable};
-use super::interpreter::{Abi, Python, Sites};
+use super::interpreter::{Python, Sites};
 use super::manifest::{Runtime, Venv};
 use super::sources::{PACKAGES, Sources, loadable};
 

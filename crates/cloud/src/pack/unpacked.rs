@@ -11,11 +11,11 @@ use smr_crypto::Digest;
 use smr_docker::is_in_base_image;
 use smr_os::files::{FileError, Secrecy, private_dir, write_atomically};
 
-use super::archive::way_up;
+use super::abi::Abi;
+use super::archive::{MODULES, way_up};
 use super::cache::Cached;
-use super::interpreter::{Abi, Python, Sites};
+use super::interpreter::{Python, Sites};
 use super::manifest::{Modules, Runtime, Venv};
-use super::node::MODULES;
 use super::python::SITE;
 use super::sources::{OWN_DIR, PACKAGES};
 use super::{CommandLine, Pack, Scratch};
