@@ -10,8 +10,7 @@
 //!   planner       wanted state and inventory in, steps out; pure
 //!   inventory     facts about machines and replicas, and their diagnosis
 //!   state         the record and the other files of a service
-//!   provider      starts and stops replicas; `pack` makes their executables
-//!   confinement   the sandbox of an application and its limits; `governor` decides a limit of cores
+//!   provider      starts and stops replicas
 //! ```
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
@@ -19,10 +18,7 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod commands;
-pub mod confinement;
-mod governor;
 mod inventory;
-pub mod pack;
 mod planner;
 pub mod provider;
 mod reconciler;

@@ -34,12 +34,12 @@ use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::BackingName;
 use smr_node::trusted::tpm::Device;
 use smr_os::files::FileError;
+use smr_pack::confinement::Limits;
 use smr_plan::{Place, PlaceName, ServiceName};
 use smr_replica::programs::Right;
 use smr_transport::tls::ChannelKey;
 use tokio::time::{Instant, sleep};
 
-use crate::confinement::Limits;
 use crate::provider::agent::AgentError;
 use crate::provider::machine::{Reply, Request};
 

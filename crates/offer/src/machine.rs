@@ -1,8 +1,8 @@
 //! What a server cannot offer because its machine cannot confine. Each question tries the machine again, so a
 //! repair needs no restart. These answers only explain: a confined program never starts without its sandbox.
 
-use smr_cloud::confinement::{check, check_limits};
 use smr_ledger::{Reason, Refusal};
+use smr_pack::confinement::{check, check_limits};
 use smr_plan::{Blueprint, Place, PlaceKind};
 
 /// For the provider. An offer in pods takes no program that needs confinement.

@@ -1,4 +1,4 @@
-//! The `main` of a [pack](smr_cloud::pack). It has the verbs of `smr_node::main`, for an application in a
+//! The `main` of a [pack](smr_pack). It has the verbs of `smr_node::main`, for an application in a
 //! process of its own.
 
 mod container;
@@ -12,13 +12,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use smr_cloud::confinement::{self, CannotConfine, Purpose};
-use smr_cloud::pack::{
-    CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of,
-};
 use smr_node::atomicity::{self, Declared};
 use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, comparison, entry, program, rehearsal, replay};
+use smr_pack::confinement::{self, CannotConfine, Purpose};
+use smr_pack::{CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
 use smr_remote::{Builds, Launch, Remote, Rules, Transport};
 use smr_trial::NotStarted;
 

@@ -29,9 +29,6 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["inventory"],
             &["state"],
             &["provider"],
-            &["pack"],
-            &["confinement"],
-            &["governor"],
         ],
     ),
     (

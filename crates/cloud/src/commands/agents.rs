@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use smr_pack::confinement::Limits;
 use smr_plan::{Blueprint, Place, PlaceKind};
 use smr_wire::ReplicaId;
 
-use crate::confinement::Limits;
 use crate::planner::news::Progress;
 use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot, ssh};
 use crate::reconciler::asking::{check_image, check_pod_image};

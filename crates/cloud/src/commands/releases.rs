@@ -4,11 +4,11 @@
 use serde::Serialize;
 pub use smr_app::host::release::Report;
 use smr_crypto::Digest;
+use smr_pack::is_confined;
 use smr_plan::Blueprint;
 use smr_wire::Timestamp;
 
 use super::locked;
-use crate::pack::is_confined;
 use crate::planner::news::Progress;
 use crate::provider::Provider;
 use crate::provider::rehearsal::Rehearsal;

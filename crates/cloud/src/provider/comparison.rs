@@ -12,6 +12,8 @@ use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use smr_node::comparison::{Comparison, PLAY, RECORD, VERB};
 use smr_node::store::stored_bytes;
+use smr_pack::confinement::Limits;
+use smr_pack::{PACKAGES_DIR, PACKAGES_FLAG, Scratch};
 use smr_text::untrusted::one_line;
 use smr_wire::ReplicaId;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -20,8 +22,6 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::spawn;
-use crate::confinement::Limits;
-use crate::pack::{PACKAGES_DIR, PACKAGES_FLAG, Scratch};
 
 /// For both programs together. Each one gives up much earlier if it makes no progress.
 pub(crate) const COMPARISON_TIMEOUT: Duration = Duration::from_secs(30 * 60);

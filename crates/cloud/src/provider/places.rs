@@ -9,6 +9,7 @@ use std::time::Duration;
 use smr_crypto::{Digest, PublicKey};
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::program::{self, digest};
+use smr_pack::digest_in_name;
 use smr_plan::{Cores, Place, PlaceName, ServiceName};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
@@ -20,7 +21,6 @@ use super::kubernetes::{is_supervising, own_host};
 use super::process::Processes;
 use super::site::{AfterReboot, AgentState, NewAgent, Remains, Site};
 use super::{Handle, Launch, Provider, ProviderError, Transfer, Work};
-use crate::pack::digest_in_name;
 use crate::provider::agent::{AgentError, Client, Start};
 use crate::provider::machine::{Location, Reply, Request, Seen};
 

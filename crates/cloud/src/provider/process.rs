@@ -295,7 +295,7 @@ pub(crate) mod tests {
             metrics: None,
             workers: std::num::NonZeroUsize::MIN,
             command_threads: std::num::NonZeroUsize::new(3).unwrap(),
-            limits: crate::confinement::Limits::default(),
+            limits: smr_pack::confinement::Limits::default(),
             lifetime,
             core: BackingName::InProcess,
             tpm: None,

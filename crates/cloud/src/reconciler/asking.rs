@@ -10,12 +10,12 @@ use futures_util::future::join_all;
 use smr_docker::DATA;
 use smr_node::atomicity::{self, Declared};
 use smr_os::files::FileError;
+use smr_pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
 use smr_plan::{Blueprint, Place, PlaceKind};
 use smr_text::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
 use crate::provider::kubernetes::{self, PodVerb};
 use crate::provider::{ProviderError, docker, spawn, ssh};
 use crate::state::error::DeployError;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use smr_node::operator::{Client, OperatorError};
 use smr_node::threads;
+use smr_pack::confinement::Limits;
 use smr_plan::{Application, Blueprint};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::start::{command_threads, cores_here};
-use crate::confinement::Limits;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, running};
 use crate::provider::machine::Request;
 use crate::state::blueprint::{is_away, is_on_disk};

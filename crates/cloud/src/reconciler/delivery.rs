@@ -2,12 +2,12 @@
 
 use futures_util::future::try_join_all;
 use smr_node::initial_state;
+use smr_pack::Scratch;
 use smr_plan::{Place, PlaceKind};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::start::spot;
-use crate::pack::Scratch;
 use crate::provider::machine::Request;
 use crate::provider::{Handle, Remains, Spot, Transfer};
 use crate::state::error::DeployError;

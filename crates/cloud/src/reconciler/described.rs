@@ -1,4 +1,4 @@
-//! The executables that a description names, or that are [packed](crate::pack) from it.
+//! The executables that a description names, or that are [packed](smr_pack) from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -10,12 +10,12 @@ use futures_util::future::join_all;
 use rustix::fs::{Access, access};
 use smr_node::atomicity::{self, Declared};
 use smr_os::files::FileError;
+use smr_pack::{PACKAGES_DIR, Pack, PackError, Scratch};
 use smr_plan::{Application, Atomicity, Blueprint};
 use tokio::time::timeout;
 
 use super::asking::{Started, ask_at, ask_pack, asking, check_confinement, printed_name, warning_of};
 use super::source::{Images, Source, Syncing, images};
-use crate::pack::{PACKAGES_DIR, Pack, PackError, Scratch};
 use crate::provider::spawn;
 use crate::state::builds::Builds;
 use crate::state::error::DeployError;

@@ -9,10 +9,10 @@ use smr_crypto::Digest;
 use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
 use smr_node::program::digest;
 use smr_os::files::{Secrecy, private_dir, write_atomically};
+use smr_pack::{PACKAGES_FLAG, Pack, Scratch, TRIAL_VERB};
 use smr_plan::{Application, Blueprint, Fuzzing, ProgramCost};
 
 use super::described::Described;
-use crate::pack::{PACKAGES_FLAG, Pack, Scratch, TRIAL_VERB};
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::service::Home;

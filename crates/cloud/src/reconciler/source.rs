@@ -9,11 +9,10 @@ use std::sync::{Arc, OnceLock};
 use smr_crypto::Digest;
 use smr_node::program::digest;
 use smr_os::files::FileError;
+use smr_pack::{Draft, Pack, PackError, Packer, confinement, is_confined, upload};
 use smr_plan::{Application, Blueprint, Place};
 use smr_remote::Rules;
 
-use crate::confinement;
-use crate::pack::{Draft, Pack, PackError, Packer, is_confined, upload};
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use smr_app::state::MigrationKind;
 use smr_os::files::FileError;
+use smr_pack::{Pack, Scratch};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::described::is_script;
-use crate::pack::{Pack, Scratch};
 use crate::planner::method::Fitness;
 use crate::provider::machine::Request;
 use crate::state::builds::{Builds, Program};

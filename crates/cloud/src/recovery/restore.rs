@@ -18,12 +18,12 @@ use smr_node::clock;
 use smr_node::identity::write_seeds;
 use smr_node::program::digest;
 use smr_os::files::{self, FileError, Secrecy};
+use smr_pack::PackError;
 use smr_plan::{Application, Blueprint, ServiceName};
 use smr_replica::restore::after_unused_slots;
 use smr_wire::ReplicaId;
 
 use crate::inventory::collection::running;
-use crate::pack::PackError;
 use crate::planner::recovery::Sequel;
 use crate::provider::{Left, Provider, ProviderError};
 use crate::reconciler::administrator::Administrator;

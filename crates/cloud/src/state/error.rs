@@ -9,13 +9,13 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_node::trusted::tpm::Device;
 use smr_os::files::FileError;
+use smr_pack::PackError;
 use smr_plan::{Blueprint, PlaceName, ServiceName};
 use smr_replica::genesis::BadGenesis;
 use smr_replica::programs::BUILDS_MAX;
 use smr_replica::settings::BadSetting;
 use smr_wire::ReplicaId;
 
-use crate::pack::PackError;
 use crate::provider::ProviderError;
 use crate::state::refusal::Refusal;
 use crate::state::releases::NoRollback;

@@ -5,11 +5,11 @@
 //! when it has received the values, or when it starts with them.
 
 use smr_node::local::{Checkpoints, Local};
+use smr_pack::confinement::Limits;
 use smr_plan::description::CheckpointStrategy;
 use smr_plan::{Blueprint, Clients, Place};
 use smr_replica::settings::{LOCAL, of_kind};
 
-use crate::confinement::Limits;
 use crate::provider::Handle;
 use crate::state::blueprint::is_away;
 use crate::state::record::Record;

@@ -17,9 +17,9 @@ pub struct DeployOptions {
     pub binary: PathBuf,
     /// The directory of the description. A relative path of an application begins there.
     pub base: PathBuf,
-    /// Set if `base` is a customer's [upload](crate::pack::upload): the interpreters that it may name.
+    /// Set if `base` is a customer's [upload](smr_pack::upload): the interpreters that it may name.
     pub offered_interpreters: Option<Vec<String>>,
-    /// [Packs](crate::pack) that were made before. They stand for the described command or image.
+    /// [Packs](smr_pack) that were made before. They stand for the described command or image.
     pub packs: Vec<PathBuf>,
     /// Whether `packs` were [handed over](crate::hand_over()), and so lack the rules of this service.
     pub are_handed_over: bool,

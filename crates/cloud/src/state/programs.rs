@@ -19,11 +19,11 @@ use std::path::{Path, PathBuf};
 use smr_crypto::Digest;
 use smr_node::program::{digest, note, note_file};
 use smr_os::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
+use smr_pack::paced::Paced;
+use smr_pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack};
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
 
-use crate::pack::paced::Paced;
-use crate::pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack};
 use crate::state::builds::{Builds, Program, Runs};
 use crate::state::error::DeployError;
 use crate::state::releases::{Code, Releases};

@@ -17,6 +17,7 @@ use smr_node::clock;
 use smr_node::identity::seed_file;
 use smr_node::serve::{GENESIS_BYTES_MAX, GENESIS_FILE};
 use smr_os::files::{self, FileError, Secrecy};
+use smr_pack::Scratch;
 use smr_plan::PlaceName;
 use smr_replica::Genesis;
 use smr_wire::{Descriptor, ReplicaId, Slot};
@@ -25,7 +26,6 @@ use super::record::Record;
 use super::record_store::RecordStore;
 use super::service::{Home, ServiceDir, ServiceError, entries};
 use super::statement::{End, Statement};
-use crate::pack::Scratch;
 use crate::provider::Away;
 
 const UNFINISHED_FILE: &str = "unfinished";

@@ -1,5 +1,6 @@
 //! The rules of a service's next release.
 
+use smr_pack::Pack;
 use smr_plan::StatedRules;
 use smr_remote::{Rules, Secret};
 use smr_replica::Version;
@@ -7,7 +8,6 @@ use smr_replica::Version;
 use super::programs::Programs;
 use super::record_store::RecordStore;
 use super::service::ServiceDir;
-use crate::pack::Pack;
 
 /// The rules for a release of `service`, which need not exist.
 #[must_use]

@@ -29,6 +29,7 @@ use smr_node::identity::{IdentityError, seed_file};
 use smr_node::members;
 use smr_node::serve::{GENESIS_BYTES_MAX, GENESIS_FILE};
 use smr_os::files::{self, FileError, Secrecy};
+use smr_pack::PACKAGES_DIR;
 use smr_plan::ServiceName;
 use smr_replica::Genesis;
 use smr_replica::Reconfiguration;
@@ -37,7 +38,6 @@ use smr_transport::tls::ChannelKey;
 use smr_wire::ServiceId;
 use zeroize::Zeroizing;
 
-use crate::pack::PACKAGES_DIR;
 use crate::provider::Handle;
 use crate::provider::{AdministratorKeys, ProviderError};
 use crate::state::record::Record;

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smr_node::clock;
+use smr_pack::governor::{Governor, Sample};
 use smr_plan::{Cores, Millicores};
 use smr_wire::ReplicaId;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use crate::governor::{Governor, Sample};
 use crate::provider::ProviderError;
 use crate::provider::meter::Limited;
 use crate::state::core_seconds::{CoreSeconds, WRITE_EVERY};

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use smr_cloud::pack::upload;
 use smr_ledger::commands::{
     Account, Drain, ListAccounts, ListAudit, ListPlaces, PlaceUse, RemoveCustomer, SetCustomer,
 };
 use smr_ledger::{AuditEntry, Reason, Terms};
+use smr_pack::upload;
 use smr_plan::PlaceName;
 
 use super::call::Call;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::confinement::{Limits, Purpose, limit_this_process};
 use smr_node::Applications;
+use smr_pack::confinement::{Limits, Purpose, limit_this_process};
 
 use crate::output::{self, Output, Trouble};
 

@@ -15,9 +15,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
 
-use smr_cloud::pack::{Image, Pinned};
 use smr_crypto::Digest;
 use smr_node::program;
+use smr_pack::{Image, Pinned};
 use smr_remote::Rules;
 
 /// The verb of the guard.

@@ -9,11 +9,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use smr_crypto::Digest;
 use smr_node::program::{self, digest};
 use smr_os::files::{FileError, private_dir};
+use smr_pack::digest_in_name;
 use tokio::io::AsyncRead;
 
 use super::protocol::PROGRAM_BYTES_MAX;
 use super::transfer::{Incoming, TransferError};
-use crate::pack::digest_in_name;
 
 #[derive(Debug)]
 pub(super) struct Programs {

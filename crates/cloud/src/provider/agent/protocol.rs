@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, PublicKey};
 use smr_node::local::Local;
 use smr_node::trusted::BackingName;
+use smr_pack::confinement::Limits;
 use smr_replica::ZoneGrant;
 use smr_replica::programs::Right;
 
 use super::transfer::{AboutFiles, FileName};
-use crate::confinement::Limits;
 use crate::provider::Handle;
 use crate::provider::machine::{Reply, Request};
 

@@ -147,7 +147,7 @@ impl Agent {
         let shared = Shared {
             dir: options.dir.clone(),
             port: options.port,
-            programs: Programs::in_dir(options.dir.join(crate::pack::PROGRAMS_DIR))?,
+            programs: Programs::in_dir(options.dir.join(smr_pack::PROGRAMS_DIR))?,
             processes: Processes::default(),
             last: Mutex::new(last),
             restarts: Mutex::default(),

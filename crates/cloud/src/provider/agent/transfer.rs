@@ -19,6 +19,7 @@ use smr_node::initial_state::INITIAL_FILE;
 use smr_node::serve::GENESIS_FILE;
 use smr_node::store::newest_slot;
 use smr_os::files::{FileError, is_gone, private_dir};
+use smr_pack::paced::UNSYNCED_BYTES_MAX;
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::ServerStream;
 use tokio::fs::{File, OpenOptions};
@@ -29,7 +30,6 @@ use tokio::time::timeout;
 use super::programs::Programs;
 use super::protocol::Answer;
 use super::server::{self, Failure};
-use crate::pack::paced::UNSYNCED_BYTES_MAX;
 
 /// Bytes of each part but the last one.
 const PART_BYTES: u64 = 1 << 20;

@@ -180,7 +180,7 @@ mod tests {
             program: digest,
             address: "127.0.0.1:1".to_owned(),
             workers: None,
-            limits: crate::confinement::Limits::default(),
+            limits: smr_pack::confinement::Limits::default(),
             core: BackingName::InProcess,
             tpm: None,
             local: Local::default(),

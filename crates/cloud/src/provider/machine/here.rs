@@ -15,14 +15,14 @@ use smr_node::store::{adopt, discard, is_copy, stored_bytes, waits_for_disk};
 use smr_node::trusted::boots::BOOTS_FILE;
 use smr_node::{Damages, ExitReport, addresses, administrator, initial_state, members};
 use smr_os::files::{FileError, Secrecy, is_gone, write_atomically};
+use smr_pack::confinement::processor_time;
+use smr_pack::digest_in_name;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::control_group::container_use;
 use super::out_of_memory::with_cause_from_log;
 use super::{Beginning, Location, Reply, Request, Seen, Store, deposit, measuring};
-use crate::confinement::processor_time;
-use crate::pack::digest_in_name;
 use crate::provider::process::Processes;
 use crate::provider::reachable;
 use crate::provider::rehearsal::{progress_in, rehearse_in};

@@ -1,5 +1,5 @@
 //! The program of a service in its backup: each build, as the replicas run it. A build of a `command` is a
-//! [pack](crate::pack), and has the files of the application. A built-in application is in every `smrcloud`,
+//! [pack](smr_pack), and has the files of the application. A built-in application is in every `smrcloud`,
 //! so its backup has no program.
 
 use std::fs::{self, File};

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use smr_crypto::IdentityKey;
 use smr_os::files::{FileError, private_dir};
+use smr_pack::Pack;
 use smr_plan::Blueprint;
 use smr_replica::programs::{Begins, Release};
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Order, Upgrade, Version};
 
 use super::RescueError;
-use crate::pack::Pack;
 use crate::state::builds::{Builds, Program};
 use crate::state::programs::Programs;
 

@@ -1,0 +1,96 @@
+//! A pack that is not written yet. A comparison with an existing pack needs no more than that.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use smr_crypto::Digest;
+use smr_os::files::FileError;
+use smr_remote::Rules;
+
+use crate::archive::Archive;
+use crate::manifest::Tar;
+use crate::paced::Paced;
+use crate::{Manifest, Pack, PackError, Stored};
+
+pub struct Draft {
+    /// It lacks the digest of the packages.
+    pub(crate) manifest: Manifest,
+    pub(crate) files: Archive,
+    pub(crate) packages: Archive,
+    /// A sentence for each part of the code that stays installed.
+    pub warnings: Vec<String>,
+}
+
+impl Draft {
+    /// Whether the file `pack` runs this application with this `binary` and these `rules`. The cheapest
+    /// comparison is first.
+    pub fn is_in(&self, pack: &Path, binary: &Path, rules: Rules) -> bool {
+        let compare = || {
+            let pack = Pack::open(pack)?;
+            let known = pack.manifest.packages();
+            Ok::<_, io::Error>(
+                pack.rules == rules
+                    && self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
+                    && self.files.write(io::sink())?.digest == Digest::of_stream(pack.part(&pack.files)?)?
+                    && (self.has_stamp_of(&pack) || self.write_packages(io::sink())? == known)
+                    && pack.begins_with(binary)?,
+            )
+        };
+        compare().unwrap_or(false)
+    }
+
+    /// `binary` is the executable `smrcloud`. One of the `earlier` packs may have the same packages.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn write(
+        &self,
+        binary: &Path,
+        rules: Rules,
+        earlier: &[PathBuf],
+        to: &Path,
+    ) -> Result<(), PackError> {
+        let same =
+            earlier.iter().filter_map(|pack| Pack::open(pack).ok()).find(|pack| self.has_stamp_of(pack));
+        let write = || {
+            let pack =
+                Paced::create(to).map(|it| if earlier.is_empty() { it.without_syncs() } else { it })?;
+            let mut pack = BufWriter::with_capacity(1 << 20, begin(binary, pack)?);
+            let packages = match &same {
+                Some(same) => {
+                    pack.get_mut().append(same.part(&same.packages)?)?;
+                    same.manifest.packages()
+                }
+                None => self.write_packages(&mut pack)?,
+            };
+            let files = self.files.write(&mut pack)?;
+            Stored { manifest: self.manifest.with_packages(packages), rules: Some(rules) }
+                .finish(files.bytes, pack)
+        };
+        Ok(write().map_err(|error| FileError::io(to, error))?)
+    }
+
+    fn write_packages(&self, to: impl Write) -> io::Result<Option<Tar>> {
+        (!self.packages.is_empty()).then(|| self.packages.write(to)).transpose()
+    }
+
+    fn has_stamp_of(&self, pack: &Pack) -> bool {
+        let stamp = |manifest: &Manifest| manifest.line()?.stamp;
+        stamp(&self.manifest) == stamp(&pack.manifest)
+    }
+}
+
+impl Pack {
+    /// Whether it has native packages, and others than the pack `before`.
+    pub fn has_new_native_code(&self, before: Option<&Pack>) -> bool {
+        self.manifest.line().is_some_and(|line| line.native().is_some())
+            && before.is_none_or(|before| before.manifest.packages() != self.manifest.packages())
+    }
+}
+
+/// Writes `binary` at the beginning of a pack.
+pub(crate) fn begin(binary: &Path, mut pack: Paced) -> io::Result<Paced> {
+    let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", binary.display()));
+    pack.append(File::open(binary).map_err(named)?).map(|()| pack)
+}
