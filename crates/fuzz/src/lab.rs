@@ -10,7 +10,7 @@ use smr_app::declared::fault_in;
 use smr_app::{CommandOutcome, HostCommand};
 use smr_commands::invariants::{self, CHECKER};
 use smr_crypto::PublicKey;
-use smr_serial::Schedule;
+use smr_trial::interleavings::Schedule;
 use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Stopwatch, Trial, TrialError, Tried};
 use smr_wire::client::is_error;
 use smr_wire::{ClientId, Timestamp};
@@ -302,7 +302,9 @@ impl Lab<'_> {
         let (kind, message) = match tried {
             Ok(tried) => match (tried.differences.first(), tried.findings.anomalies.first()) {
                 (Some(difference), _) => (Kind::Differs, difference.clone()),
-                (_, Some(it)) if it.kind == smr_serial::Kind::Deadlock => (Kind::Deadlock, it.to_string()),
+                (_, Some(it)) if it.kind == smr_trial::interleavings::Kind::Deadlock => {
+                    (Kind::Deadlock, it.to_string())
+                }
                 (_, Some(anomaly)) => (Kind::LostUpdate, anomaly.to_string()),
                 (None, None) => return Ok(tried),
             },

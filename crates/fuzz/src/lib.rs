@@ -29,5 +29,5 @@ pub use history::{Call, HEADER, History, Step};
 pub use investigation::repeat;
 pub use lab::Subject;
 pub use report::{Finding, Kind, Report, Tally, Warning, WarningKind};
-pub use smr_serial::Schedule;
+pub use smr_trial::interleavings::Schedule;
 pub use sources::Sources;

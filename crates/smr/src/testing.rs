@@ -97,7 +97,7 @@ use smr_app::{
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
 use smr_replica::scheduling::Scheduling;
-use smr_serial::{Checker, Recorder};
+use smr_trial::interleavings::{Checker, Recorder};
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 

@@ -274,9 +274,12 @@ fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
 fn below_the_edge_nothing_names_a_thread_a_socket_or_a_clock() {
     let names = ["std::thread", "std::net", "std::time::Instant", "SystemTime", "tokio::", "std::fs"];
     let mut checked = 0;
-    for (name, _) in floors().into_iter().filter(|(_, floor)| *floor < floors()["node"]) {
+    for (name, floor) in floors() {
         let mut files = Vec::new();
         sources(&crates().join(name).join("src"), &mut files);
+        if floor >= floors()["node"] {
+            files.retain(|file| file.to_string_lossy().contains("trial/src/interleavings"));
+        }
         for file in files {
             let shown = file.strip_prefix(crates()).expect("below the crates").display().to_string();
             if EDGES.iter().any(|edge| shown.starts_with(edge)) || shown.contains("tests") {

@@ -6,10 +6,12 @@
 //! ```
 //!
 //! So replicas share no global variable, and a trial survives a program that exits or hangs.
+//! [`interleavings`] compares commands that ran side by side with their serial orders.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod error;
+pub mod interleavings;
 mod messages;
 mod processes;
 mod program;

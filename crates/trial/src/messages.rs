@@ -7,8 +7,9 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::Chunk;
 use smr_app::{CommandOutcome, CommandResult, LateOutcome, Place, SlotRules, SlotWork};
 use smr_crypto::Digest;
-use smr_serial::Started;
 use smr_wire::{Slot, Timestamp};
+
+use crate::interleavings::Started;
 
 /// The environment variable that makes a process a replica of a trial. Its standard input is the socket.
 pub(crate) const VARIABLE: &str = "SMRCLOUD_TRIAL";

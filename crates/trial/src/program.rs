@@ -4,8 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use smr_serial::Schedule;
 use smr_wire::Timestamp;
+
+use crate::interleavings::Schedule;
 
 /// A program to try.
 #[derive(Clone, Debug)]

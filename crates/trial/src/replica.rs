@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use borsh::BorshDeserialize;
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
-use smr_serial::Schedule;
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::{NotStarted, TrialError};
+use crate::interleavings::Schedule;
 use crate::messages::{
     Endless, Executed, FIRST_VERSION, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION,
 };

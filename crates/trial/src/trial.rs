@@ -19,10 +19,10 @@ use smr_app::host::with_time;
 use smr_app::state::Chunk;
 use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Timer, Write};
 use smr_crypto::Digest;
-use smr_serial::{Checker, Findings, Schedule, Started};
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::TrialError;
+use crate::interleavings::{Checker, Findings, Schedule, Started};
 use crate::messages::{Endless, Executed, Failure, Request};
 use crate::program::Program;
 use crate::replica::{Replica, Role};

@@ -11,7 +11,7 @@ use smr_app::{
 };
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
-use smr_serial::{Ran, Schedule, Scratch};
+use smr_trial::interleavings::{Ran, Schedule, Scratch};
 use smr_uds::Seeded;
 use smr_wire::Slot;
 

@@ -12,9 +12,9 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_plan::planner::LIMITS;
-use smr_serial::Anomaly;
 use smr_text::units::{Kind, Quantity};
 use smr_text::words::{WIDTH, wrap};
+use smr_trial::interleavings::Anomaly;
 use smr_trial::{Printed, Program, Trial};
 
 use super::subject::{Builds, RuleFlags, description_in};

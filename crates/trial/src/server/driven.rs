@@ -12,11 +12,11 @@ use smr_app::state::Section;
 use smr_app::{AnyHost, Behaviour, HostEvent, Place, SlotRules, SlotWork, Strategy, WhichCommand};
 use smr_crypto::Digest;
 use smr_replica::config::ENDLESS_MS;
-use smr_serial::Recorder;
 use smr_uds::Workers;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::{Hosted, Process};
+use crate::interleavings::Recorder;
 use crate::messages::{Endless, Executed, Failure, KnownChunks, Request, Sent, StateAt};
 
 /// Pause between two looks whether the host can still report.

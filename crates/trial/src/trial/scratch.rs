@@ -3,9 +3,9 @@
 use smr_app::Behaviour;
 use smr_app::state::Chunk;
 use smr_app::{SlotRules, SlotWork};
-use smr_serial::{Ran, Schedule, Scratch};
 
 use crate::error::TrialError;
+use crate::interleavings::{Ran, Schedule, Scratch};
 use crate::messages::Executed;
 use crate::program::Program;
 use crate::replica::{Replica, Role};

@@ -5,7 +5,7 @@ use smr_app::declared::decode;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_cloud::timers::ListedTimer;
 use smr_crypto::PublicKey;
-use smr_serial::{Anomaly, Findings};
+use smr_trial::interleavings::{Anomaly, Findings};
 use smr_trial::{Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};

@@ -7,8 +7,6 @@
 //!
 //! The [`Checker`] chooses the commands, and `search` the orders. A kit executes them on a [`Scratch`]
 //! replica, so a check changes no reply and no state of a test.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod anomaly;
 mod search;

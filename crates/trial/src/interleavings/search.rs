@@ -11,19 +11,19 @@ use smr_app::state::{Chunk, Contents, contents};
 use smr_app::{CommandFault, CommandOutcome, HostCommand, Place, SlotWork, Timer};
 use smr_uds::Fault;
 
-use crate::anomaly::{self, Anomaly, Entry};
-use crate::{ORDERED_MAX, PAIRED_MAX, Schedule, Scratch};
+use super::anomaly::{self, Anomaly, Entry};
+use super::{ORDERED_MAX, PAIRED_MAX, Schedule, Scratch};
 
 const DEADLOCK: Option<CommandOutcome> = Some(CommandOutcome::Fault(CommandFault::Task(Fault::Deadlock)));
 
 /// The state and the slot in which commands are tried.
-pub(crate) struct Search<'a> {
-    pub(crate) scratch: &'a mut dyn Scratch,
-    pub(crate) state: &'a [Chunk],
-    pub(crate) work: &'a SlotWork,
+pub(super) struct Search<'a> {
+    pub(super) scratch: &'a mut dyn Scratch,
+    pub(super) state: &'a [Chunk],
+    pub(super) work: &'a SlotWork,
 }
 
-pub(crate) enum Verdict {
+pub(super) enum Verdict {
     Serial,
     Anomaly(Anomaly),
     /// With a sentence that says why.
@@ -32,7 +32,7 @@ pub(crate) enum Verdict {
 
 impl Search<'_> {
     /// Runs `commands` side by side, and compares the result with those of serial orders.
-    pub(crate) fn judge(&mut self, commands: &[HostCommand]) -> Verdict {
+    pub(super) fn judge(&mut self, commands: &[HostCommand]) -> Verdict {
         match self.anomaly(commands) {
             Ok(anomaly) => anomaly.map_or(Verdict::Serial, Verdict::Anomaly),
             Err(why) => Verdict::Undecided(anomaly::undecided(commands, &why)),
@@ -40,7 +40,7 @@ impl Search<'_> {
     }
 
     /// Whether the whole slot, with its delayed commands, has the same result under both schedulers.
-    pub(crate) fn slot_is_sequential(&mut self) -> Result<bool, String> {
+    pub(super) fn slot_is_sequential(&mut self) -> Result<bool, String> {
         let mut run = |schedule| {
             let ran = self.scratch.run(schedule, self.state, self.work)?;
             Run { outcomes: ran.outcomes, ..Run::default() }.with_state(&ran.state)
@@ -49,7 +49,7 @@ impl Search<'_> {
     }
 
     /// The state after the slot, if the commands at these places do not run.
-    pub(crate) fn state_without<'p>(
+    pub(super) fn state_without<'p>(
         &mut self,
         places: impl Iterator<Item = &'p Place>,
     ) -> Result<Vec<Chunk>, String> {

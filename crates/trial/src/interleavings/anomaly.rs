@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use smr_app::{CommandOutcome, HostCommand};
 
-use crate::ORDERED_MAX;
+use super::ORDERED_MAX;
 
 /// Most bytes of a command, key or reply that are shown.
 const SHOWN_BYTES_MAX: usize = 60;
@@ -14,7 +14,7 @@ const SHOWN_BYTES_MAX: usize = 60;
 const NAMED_ENTRIES_MAX: usize = 4;
 
 /// The name of a container, and an encoded key.
-pub(crate) type Entry = (String, Vec<u8>);
+pub(super) type Entry = (String, Vec<u8>);
 
 /// A mistake that shows when commands run side by side. It is displayed as its `message`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -42,7 +42,7 @@ pub enum Kind {
 
 impl Anomaly {
     /// `outcomes` are those side by side, and those in the given order.
-    pub(crate) fn lost_update(
+    pub(super) fn lost_update(
         commands: &[HostCommand],
         entries: &[Entry],
         outcomes: [&[Option<CommandOutcome>]; 2],
@@ -59,7 +59,7 @@ impl Anomaly {
         Anomaly::new(Kind::LostUpdate, commands, entries, &message, remedy)
     }
 
-    pub(crate) fn deadlock(commands: &[HostCommand], victim: usize, entries: &[Entry]) -> Anomaly {
+    pub(super) fn deadlock(commands: &[HostCommand], victim: usize, entries: &[Entry]) -> Anomaly {
         let mut others = commands.to_vec();
         let victim = others.remove(victim);
         let message = format!(
@@ -92,7 +92,7 @@ impl fmt::Display for Anomaly {
     }
 }
 
-pub(crate) fn undecided(commands: &[HostCommand], why: &str) -> String {
+pub(super) fn undecided(commands: &[HostCommand], why: &str) -> String {
     format!("undecided whether {} lose an update side by side: {why}.", listed(commands))
 }
 
