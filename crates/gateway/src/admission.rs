@@ -56,9 +56,9 @@ impl Admission {
     pub(crate) async fn whole(State(this): State<Arc<Admission>>, request: Request, next: Next) -> Response {
         let (head, body) = request.into_parts();
         let admitted = match this.requests.try_acquire() {
-            Ok(permit) => read(body, &this.gateway.bodies, BODY_BYTES_MAX)
-                .await
-                .map(|(body, part)| (body, (permit, part))),
+            Ok(permit) => {
+                this.gateway.read_body(body, BODY_BYTES_MAX).await.map(|(body, part)| (body, (permit, part)))
+            }
             Err(_) => Err(full(&format!("{REQUESTS_MAX} requests in progress"))),
         };
         match admitted {
@@ -109,7 +109,17 @@ impl Admission {
     }
 }
 
-pub(crate) async fn read(mut body: Body, budget: &Budget, bytes_max: usize) -> Result<(Bytes, Part), Error> {
+impl Gateway {
+    /// Reads a whole body, which counts against the budget until its part is dropped.
+    ///
+    /// # Errors
+    /// The body is too large or too slow, or the budget has no room for it.
+    pub async fn read_body(&self, body: Body, bytes_max: usize) -> Result<(Bytes, Part), Error> {
+        read(body, &self.bodies, bytes_max).await
+    }
+}
+
+async fn read(mut body: Body, budget: &Budget, bytes_max: usize) -> Result<(Bytes, Part), Error> {
     let too_large = || Code::TooLarge.because(format!("a body has {bytes_max} bytes at most"));
     let announced = body.size_hint().exact().map(|length| usize::try_from(length).unwrap_or(usize::MAX));
     let length_max = announced.unwrap_or(bytes_max);

@@ -62,7 +62,7 @@ impl Budget {
 }
 
 /// The part of one body. Dropping it frees the part.
-pub(crate) struct Part {
+pub struct Part {
     budget: Budget,
     bytes: usize,
 }

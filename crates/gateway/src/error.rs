@@ -11,11 +11,13 @@ use tonic::metadata::MetadataValue;
 /// The pause that a caller should make after `busy`, in seconds.
 const RETRY_AFTER_S: &str = "1";
 
-/// A code for programs, and a sentence for people.
+/// The reason why a request has failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Error {
-    pub(crate) code: Code,
-    pub(crate) text: String,
+pub struct Error {
+    /// For programs.
+    pub code: Code,
+    /// For people.
+    pub text: String,
 }
 
 impl Error {
@@ -28,8 +30,10 @@ impl Error {
     }
 }
 
+/// The kind of an [`Error`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Code {
+#[expect(missing_docs, reason = "docs/gateway.md explains each code")]
+pub enum Code {
     Invalid,
     Forbidden,
     NotFound,

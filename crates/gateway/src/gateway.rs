@@ -30,7 +30,7 @@ use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
 
 /// The deadline of a call that names none.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
@@ -103,7 +103,13 @@ impl Gateway {
         async move { client.follows_0_3(limit).await }
     }
 
-    pub(crate) async fn command_bytes_max(&self) -> u32 {
+    /// The name, the key and the contacts of the service.
+    pub fn descriptor(&self) -> &Descriptor {
+        &self.config.descriptor
+    }
+
+    /// The current limit of the service.
+    pub async fn command_bytes_max(&self) -> u32 {
         let source = self.source.lock().await;
         if let Some(source) = source.clone()
             && let Ok(Some(current)) = spawn_blocking(move || source()).await
@@ -114,12 +120,16 @@ impl Gateway {
     }
 
     /// Whether the service takes a command of this length.
-    pub(crate) async fn takes(&self, length: usize) -> bool {
+    pub async fn takes(&self, length: usize) -> bool {
         length <= self.limit.load(Ordering::Relaxed) as usize
             || length <= self.command_bytes_max().await as usize
     }
 
-    pub(crate) async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
+    /// Sends a command to the service, or joins an earlier call with the same key.
+    ///
+    /// # Errors
+    /// The [`Code`] says whether the command may have run.
+    pub async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
         let Descriptor { service, service_key, ref proofs, ref name, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
             return Err(Code::Invalid
@@ -143,7 +153,8 @@ impl Gateway {
         Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
     }
 
-    pub(crate) fn streams(&self) -> &Client {
+    /// The client for subscriptions and consumers.
+    pub fn streams(&self) -> &Client {
         self.sessions.client(SESSIONS)
     }
 
@@ -176,7 +187,7 @@ impl Gateway {
     }
 
     /// Gives each session back when its calls have ended.
-    pub(crate) async fn close(&self) {
+    pub async fn close(&self) {
         self.sessions.close().await;
     }
 
@@ -326,24 +337,36 @@ pub struct Config {
     pub keys: KeyLimits,
 }
 
+/// The request of one caller.
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) command: Command,
-    pub(crate) key: Option<SpelledKey>,
-    pub(crate) deadline: Duration,
-    pub(crate) wants_proof: bool,
+pub struct Call {
+    /// The command to execute.
+    pub command: Command,
+    /// A repeat with this idempotency key does not run again.
+    pub key: Option<SpelledKey>,
+    /// The time for which the caller waits.
+    pub deadline: Duration,
+    /// Whether the answer needs a [`Proof`].
+    pub wants_proof: bool,
 }
 
+/// A command in one of the forms that callers send.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) enum Command {
+pub enum Command {
+    /// As the application receives it.
     Bytes(Vec<u8>),
+    /// As arguments of a shell.
     Words(Vec<String>),
 }
 
-pub(crate) struct Answer {
-    pub(crate) reply: Vec<u8>,
-    pub(crate) refused: bool,
-    pub(crate) proof: Option<Proof>,
+/// The verified result of a [`Call`].
+pub struct Answer {
+    /// The bytes that the application returned.
+    pub reply: Vec<u8>,
+    /// Whether the reply is an error of the application.
+    pub refused: bool,
+    /// Present if the call asked for it.
+    pub proof: Option<Proof>,
 }
 
 #[derive(Serialize)]

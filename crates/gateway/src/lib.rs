@@ -8,7 +8,9 @@
 //! ```
 //!
 //! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
-//! `streams` has the routes of events and consumers, in both protocols. [`etcd`] serves another API.
+//! `streams` has the routes of events and consumers, in both protocols.
+//!
+//! Another API, such as that of etcd, gives its [`Routes`] to [`serve_routes`], and uses [`Gateway::call`].
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
@@ -16,7 +18,6 @@ mod admission;
 mod budget;
 mod commands;
 mod error;
-pub mod etcd;
 mod feed;
 mod gateway;
 mod grpc;
@@ -39,10 +40,13 @@ mod unsent;
 mod windows;
 mod words;
 
+pub use budget::Part;
+pub use error::{Code, Error};
 pub use feed::event_json;
-pub use gateway::{Config, Gateway};
+pub use gateway::{Answer, Call, Command, Config, DEADLINE, Gateway};
 pub use keys::KeyLimits;
 pub use proof::Proof;
 pub use quoted_keys::{SpelledKey, unquoted};
-pub use server::serve;
+pub use routes::Routes;
+pub use server::{serve, serve_routes};
 pub use words::command_of;

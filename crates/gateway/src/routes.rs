@@ -30,7 +30,8 @@ pub(crate) const IDLE: Duration = Duration::from_secs(120);
 
 const CONSUMER: &str = "/v1/streams/{stream}/consumers/{consumer}";
 
-pub(crate) struct Routes {
+/// The handlers of one API, in both protocols.
+pub struct Routes {
     json: TowerToHyperService<Router>,
     grpc: TowerToHyperService<Router>,
     bodies: Budget,
@@ -73,13 +74,8 @@ impl Routes {
         Routes::of(gateway, json, grpc, listen, IDLE)
     }
 
-    pub(crate) fn of(
-        gateway: &Gateway,
-        json: Router,
-        grpc: Router,
-        listen: IpAddr,
-        idle: Duration,
-    ) -> Routes {
+    /// A connection is closed after the time `idle` without a request.
+    pub fn of(gateway: &Gateway, json: Router, grpc: Router, listen: IpAddr, idle: Duration) -> Routes {
         Routes {
             json: TowerToHyperService::new(json),
             grpc: TowerToHyperService::new(grpc),

@@ -64,7 +64,8 @@ pub async fn serve(
     Ok(())
 }
 
-pub(crate) async fn serve_routes(
+/// Like [`serve`], with any routes.
+pub async fn serve_routes(
     gateway: &Gateway,
     routes: Routes,
     listener: TcpListener,

@@ -104,7 +104,7 @@ impl Gateway {
             };
             let ((gateway, listener), stop) = (started?, stop.asked());
             match self.etcd {
-                Some(_) => smr_gateway::etcd::serve(gateway, listener, tls, stop).await,
+                Some(_) => smr_etcd_api::serve(gateway, listener, tls, stop).await,
                 None => smr_gateway::serve(gateway, listener, stop).await,
             }
             .map_err(Trouble::new)

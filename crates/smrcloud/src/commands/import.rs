@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use rustls::ClientConfig;
-use smr_gateway::etcd::{ImportError, Imported, Source, import};
+use smr_etcd_api::{ImportError, Imported, Source, import};
 use smr_transport::pem::{self, Credentials};
 use ureq::http::Uri;
 

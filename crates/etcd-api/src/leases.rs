@@ -7,22 +7,22 @@ use smr_proto::etcd::{
 };
 use tonic::Status;
 
-use super::failure;
-use super::store::{Answer, Store};
+use crate::failure;
+use crate::store::{Answer, Store};
 
-pub(super) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<LeaseResponse, Status> {
+pub(crate) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<LeaseResponse, Status> {
     let terms = Terms { id: request.id, ttl_s: request.ttl, margin_ms: store.margin_ms() };
     let (Terms { id, ttl_s, .. }, revision) = store.call(Command::Grant(terms)).await?;
     Ok(LeaseResponse { header: store.header(revision), id, ttl: ttl_s })
 }
 
-pub(super) async fn keep_alive(store: &Store, LeaseId { id }: LeaseId) -> Result<LeaseResponse, Status> {
+pub(crate) async fn keep_alive(store: &Store, LeaseId { id }: LeaseId) -> Result<LeaseResponse, Status> {
     let (terms, revision) =
         found::<Terms>(store.ask(Command::Renew { id, margin_ms: store.margin_ms() }).await?)?;
     Ok(LeaseResponse { header: store.header(revision), id, ttl: terms.map_or(0, |terms| terms.ttl_s) })
 }
 
-pub(super) async fn time_to_live(
+pub(crate) async fn time_to_live(
     store: &Store,
     LeaseTimeToLiveRequest { id, keys: lists_keys }: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Status> {
@@ -41,7 +41,7 @@ pub(super) async fn time_to_live(
     }
 }
 
-pub(super) async fn list(store: &Store) -> Result<LeaseLeasesResponse, Status> {
+pub(crate) async fn list(store: &Store) -> Result<LeaseLeasesResponse, Status> {
     let mut leases: Vec<LeaseId> = Vec::new();
     loop {
         let from = leases.last().map_or(i64::MIN, |last| last.id + 1);

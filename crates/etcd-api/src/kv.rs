@@ -17,20 +17,20 @@ use smr_proto::etcd::{
 };
 use tonic::Status;
 
-use super::store::Store;
-use super::{check, failure};
+use crate::store::Store;
+use crate::{check, failure};
 
 /// A transaction can list the whole store many times. Its response ends beyond so many bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-pub(super) async fn range(store: &Store, request: RangeRequest) -> Result<RangeResponse, Status> {
+pub(crate) async fn range(store: &Store, request: RangeRequest) -> Result<RangeResponse, Status> {
     check::range(&request)?;
     let (listing, revision) = store.call(Command::Range(wanted(&request))).await?;
     Ok(RangeResponse { header: store.header(revision), ..ranged(store, &request, listing).await? })
 }
 
 /// Executes an operation as a transaction, and returns the encoded response.
-pub(super) async fn write(store: &Store, mut request: Request) -> Result<Vec<u8>, Status> {
+pub(crate) async fn write(store: &Store, mut request: Request) -> Result<Vec<u8>, Status> {
     check::request(&request)?;
     let mut ops = Vec::new();
     flatten(&mut request, &mut ops);

@@ -7,15 +7,15 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use serde::Serialize;
 use smr_app::builtin::etcd::{Command, Entry, KEY_BYTES_MAX, Point, Terms};
+use smr_gateway::Gateway;
 use smr_proto::etcd::{
     KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Nothing, RangeRequest,
     RangeResponse,
 };
 use tonic::{Code, Status};
 
-use super::source::Source;
-use super::store::Store;
-use crate::Gateway;
+use crate::source::Source;
+use crate::store::Store;
 
 /// The bytes at which a page of the source aims. etcd counts all later keys for each, so pages are large.
 const PAGE_BYTES: usize = 16 << 20;

@@ -12,14 +12,13 @@ use smr_app::builtin::etcd::{
     Changes, Command, Entry, Event, Listing, Point, Range, Refusal, Reply, SKEW_MAX_MS,
 };
 use smr_crypto::Digest;
+use smr_gateway::{Call, Code, DEADLINE, Gateway};
 use smr_proto::etcd::{Header, KeyValue};
 use smr_wire::client::ProofKind;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-use super::failure;
-use crate::error::Code;
-use crate::gateway::{self, Call, DEADLINE, Gateway};
+use crate::failure;
 
 /// What an upload needs besides its piece, in bytes.
 const UPLOAD_BYTES: usize = 64;
@@ -30,50 +29,50 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Most large values of one reply that are fetched at once.
 const FETCHES_MAX: usize = 8;
 
-pub(super) struct Store {
-    pub(super) gateway: Arc<Gateway>,
+pub(crate) struct Store {
+    pub(crate) gateway: Arc<Gateway>,
     /// Of the cluster, and of its only member.
-    pub(super) id: u64,
+    pub(crate) id: u64,
     /// The highest revision that a reply has named.
     revision: AtomicI64,
 }
 
 /// A [`Reply`] with the type of its result.
-pub(super) struct Answer<T> {
-    pub(super) revision: i64,
-    pub(super) compacted: i64,
-    pub(super) result: Result<T, Refusal>,
+pub(crate) struct Answer<T> {
+    pub(crate) revision: i64,
+    pub(crate) compacted: i64,
+    pub(crate) result: Result<T, Refusal>,
 }
 
 impl Store {
-    pub(super) fn new(gateway: Arc<Gateway>) -> Store {
-        let digest = Digest::of_value("SMRCLOUD-ETCD-ID", &gateway.config.descriptor.service);
+    pub(crate) fn new(gateway: Arc<Gateway>) -> Store {
+        let digest = Digest::of_value("SMRCLOUD-ETCD-ID", &gateway.descriptor().service);
         let id = u64::from_be_bytes(*digest.0.first_chunk().expect("a digest is longer"));
         Store { gateway, id, revision: AtomicI64::new(0) }
     }
 
     /// The term never changes, since a client may take a lower one for that of a stale member.
-    pub(super) fn header(&self, revision: i64) -> Option<Header> {
+    pub(crate) fn header(&self, revision: i64) -> Option<Header> {
         Some(Header { cluster_id: self.id, member_id: self.id, revision, raft_term: 1 })
     }
 
-    pub(super) fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.revision.load(Relaxed)
     }
 
     /// A faulty primary can date a renewal back by the largest skew, and an expiry forward.
-    pub(super) fn margin_ms(&self) -> u32 {
-        let trusts_replicas = self.gateway.config.descriptor.proofs.contains(&ProofKind::Channel);
+    pub(crate) fn margin_ms(&self) -> u32 {
+        let trusts_replicas = self.gateway.descriptor().proofs.contains(&ProofKind::Channel);
         if trusts_replicas { 0 } else { u32::try_from(2 * SKEW_MAX_MS).expect("seconds") }
     }
 
     /// The result of a command, and the revision after it.
-    pub(super) async fn call<T: BorshDeserialize>(&self, command: Command) -> Result<(T, i64), Status> {
+    pub(crate) async fn call<T: BorshDeserialize>(&self, command: Command) -> Result<(T, i64), Status> {
         let Answer { revision, result, .. } = self.ask(command).await?;
         Ok((result.map_err(failure::refused)?, revision))
     }
 
-    pub(super) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
+    pub(crate) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
         let (mut bytes, mut only_reads) = (command.encode(), command.only_reads());
         drop(command);
         if !self.gateway.takes(bytes.len()).await {
@@ -88,7 +87,7 @@ impl Store {
     }
 
     /// All entries of `range`, whose first ones are in `listing`.
-    pub(super) async fn complete(&self, mut range: Range, listing: Listing) -> Result<Vec<Entry>, Status> {
+    pub(crate) async fn complete(&self, mut range: Range, listing: Listing) -> Result<Vec<Entry>, Status> {
         let (at, mut page, mut entries) = (listing.at, listing.entries, Vec::new());
         loop {
             range.limit -= page.items.len() as u64;
@@ -103,7 +102,7 @@ impl Store {
         }
     }
 
-    pub(super) async fn key_values(&self, mut entries: Vec<Entry>) -> Result<Vec<KeyValue>, Status> {
+    pub(crate) async fn key_values(&self, mut entries: Vec<Entry>) -> Result<Vec<KeyValue>, Status> {
         let large = Vec::from_iter(entries.iter_mut().filter(|it| it.parts > 0).map(|it| self.fill(it)));
         stream::iter(large).buffer_unordered(FETCHES_MAX).try_collect::<()>().await?;
         let key_value = |Entry { key, created, modified, version, lease, value, .. }| KeyValue {
@@ -119,7 +118,7 @@ impl Store {
 
     /// The events of one or more whole revisions, and the revision after them. `Err` inside has the
     /// compacted revision, if they are gone.
-    pub(super) async fn revisions(&self, first: i64) -> Result<Result<(Vec<Event>, i64), i64>, Status> {
+    pub(crate) async fn revisions(&self, first: i64) -> Result<Result<(Vec<Event>, i64), i64>, Status> {
         let (mut from, mut events) = (Point::before(first), Vec::new());
         loop {
             let Answer { compacted, result, .. } = self.ask::<Changes>(Command::Changes(from)).await?;
@@ -166,7 +165,7 @@ impl Store {
     async fn send(&self, bytes: Vec<u8>, only_reads: bool) -> Result<Reply, Status> {
         let end = Instant::now() + DEADLINE;
         loop {
-            let (command, deadline) = (gateway::Command::Bytes(bytes.clone()), end - Instant::now());
+            let (command, deadline) = (smr_gateway::Command::Bytes(bytes.clone()), end - Instant::now());
             let error =
                 match self.gateway.call(Call { command, key: None, deadline, wants_proof: false }).await {
                     Ok(answer) if answer.refused => return Err(failure::of_text(&answer.reply)),

@@ -18,14 +18,14 @@ use smr_app::builtin::etcd::Command;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::api::Api;
-use super::failure;
-use super::methods::{Method, VERSION};
+use crate::api::Api;
+use crate::failure;
+use crate::methods::{Method, VERSION};
 
 /// Time in which a healthy service answers.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn types(service: &str, method: Method) -> MethodDescriptor {
+pub(crate) fn types(service: &str, method: Method) -> MethodDescriptor {
     static POOL: LazyLock<DescriptorPool> =
         LazyLock::new(|| DescriptorPool::decode(smr_proto::ETCD_DESCRIPTORS).expect("they are generated"));
     let service = POOL.get_service_by_name(&format!("etcdserverpb.{service}"));
@@ -33,7 +33,7 @@ pub(super) fn types(service: &str, method: Method) -> MethodDescriptor {
     found.expect("the definitions have each method")
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     api: Arc<Api>,
     method: Method,
     types: MethodDescriptor,
@@ -58,12 +58,12 @@ pub(super) async fn respond(
     responded.await.unwrap_or_else(|status| refuse(&status))
 }
 
-pub(super) async fn version() -> Response {
+pub(crate) async fn version() -> Response {
     let versions = json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION });
     document(StatusCode::OK, versions.to_string())
 }
 
-pub(super) async fn health(State(api): State<Arc<Api>>) -> Response {
+pub(crate) async fn health(State(api): State<Arc<Api>>) -> Response {
     let answer = timeout(HEALTH_TIMEOUT, api.store.call::<()>(Command::Revision)).await;
     let (code, reason) = match answer.unwrap_or_else(|_| Err(failure::no_leader())) {
         Ok(_) => (StatusCode::OK, String::new()),
@@ -72,13 +72,13 @@ pub(super) async fn health(State(api): State<Arc<Api>>) -> Response {
     document(code, json!({ "health": code.is_success().to_string(), "reason": reason }).to_string())
 }
 
-pub(super) async fn ready(api: State<Arc<Api>>) -> Response {
+pub(crate) async fn ready(api: State<Arc<Api>>) -> Response {
     let health = health(api).await;
     if health.status().is_success() { "ok\n".into_response() } else { health }
 }
 
 /// Clients try other versions of the API, and need "not found" for them.
-pub(super) async fn not_found(uri: Uri) -> Response {
+pub(crate) async fn not_found(uri: Uri) -> Response {
     let is_of_api = uri.path().starts_with("/v3/");
     refuse(&if is_of_api { failure::unimplemented(uri.path()) } else { Status::not_found("Not Found") })
 }

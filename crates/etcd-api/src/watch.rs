@@ -15,11 +15,11 @@ use smr_proto::etcd::{Event, WatchRequest, WatchResponse};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::Status;
 
-use super::failure;
-use super::feed::{Feed, Ring, revision};
-use super::methods::{Messages, decode};
-use super::store::{Answer, Store};
-use super::watchers::{Group, Outgoing, Watchers};
+use crate::failure;
+use crate::feed::{Feed, Ring, revision};
+use crate::methods::{Messages, decode};
+use crate::store::{Answer, Store};
+use crate::watchers::{Group, Outgoing, Watchers};
 
 /// Time between the reports of progress to a quiet watcher that wants them.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 const GROUPS: [Group; 2] = [Group::Current, Group::Lagging];
 
 /// If the caller `needs_leader`, the stream ends while the service does not answer.
-pub(super) fn responses(
+pub(crate) fn responses(
     feed: Arc<Feed>,
     store: Arc<Store>,
     requests: Messages<Bytes>,

@@ -18,8 +18,8 @@ use tonic::Status;
 use tonic::client::Grpc;
 use tower::service_fn;
 
-use super::grpc::Encoded;
-use super::methods::decode;
+use crate::grpc::Encoded;
+use crate::methods::decode;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ impl Source {
         Ok(Source { sender: timeout(CONNECT_TIMEOUT, connect).await??, origin })
     }
 
-    pub(super) async fn call<R: Message + Default>(
+    pub(crate) async fn call<R: Message + Default>(
         &self,
         path: &'static str,
         request: &impl Message,

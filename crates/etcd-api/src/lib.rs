@@ -7,6 +7,8 @@
 //! ```
 //!
 //! `check` refuses requests as etcd does, and `failure` has its error texts. `import` copies a running etcd.
+//!
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod api;
 mod check;
@@ -28,16 +30,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConfig;
+use smr_gateway::{Gateway, Routes, serve_routes};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::Gateway;
-use crate::routes::Routes;
-use crate::server::serve_routes;
 pub use import::{ImportError, Imported, import};
 pub use source::Source;
 
-/// Like [`serve`](crate::serve), for callers of etcd.
+/// Like [`smr_gateway::serve`], for callers of etcd.
 ///
 /// # Errors
 /// The address of the listener cannot be read.

@@ -11,8 +11,8 @@ use smr_app::builtin::etcd::{Event, Span};
 use smr_proto::etcd::watch_create_request::Filter;
 use smr_proto::etcd::{WatchCreateRequest, WatchResponse};
 
-use super::failure::COMPACTED;
-use super::feed::{revision, whole_bytes};
+use crate::failure::COMPACTED;
+use crate::feed::{revision, whole_bytes};
 
 /// The id in responses that belong to no watcher.
 const NO_ID: i64 = -1;
@@ -27,7 +27,7 @@ const KEYS_BYTES_MAX: usize = 16 << 20;
 const RESPONSE_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     by_id: BTreeMap<i64, Watcher>,
     of_keys: BTreeMap<Vec<u8>, BTreeSet<i64>>,
     of_ranges: BTreeSet<i64>,
@@ -45,19 +45,19 @@ pub(super) struct Watchers {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Group {
+pub(crate) enum Group {
     Current,
     Lagging,
 }
 
 /// A response without its header and its events.
 #[derive(Debug, Default)]
-pub(super) struct Outgoing {
-    pub(super) response: WatchResponse,
-    pub(super) revision: i64,
-    pub(super) events: Vec<Arc<Event>>,
+pub(crate) struct Outgoing {
+    pub(crate) response: WatchResponse,
+    pub(crate) revision: i64,
+    pub(crate) events: Vec<Arc<Event>>,
     /// Events from this revision on have their previous entries.
-    pub(super) previous_from: i64,
+    pub(crate) previous_from: i64,
 }
 
 struct Watcher {
@@ -73,19 +73,19 @@ struct Watcher {
 
 impl Watchers {
     /// The revision that a group needs next, if it has watchers.
-    pub(super) fn needs(&self, group: Group) -> Option<i64> {
+    pub(crate) fn needs(&self, group: Group) -> Option<i64> {
         match group {
             Group::Current => (!self.by_id.is_empty()).then_some(self.next),
             Group::Lagging => self.lagging.iter().map(|id| self.by_id[id].from).min(),
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<Outgoing> {
+    pub(crate) fn pop(&mut self) -> Option<Outgoing> {
         self.outgoing.pop_front()
     }
 
     /// The store has the revision `current` now.
-    pub(super) fn create(&mut self, mut request: WatchCreateRequest, current: i64, compacted: i64) {
+    pub(crate) fn create(&mut self, mut request: WatchCreateRequest, current: i64, compacted: i64) {
         let key = Some(std::mem::take(&mut request.key)).filter(|key| !key.is_empty()).unwrap_or(vec![0]);
         let span = Span { key, end: std::mem::take(&mut request.range_end) };
         let created = |watch_id| WatchResponse { watch_id, created: true, ..WatchResponse::default() };
@@ -121,20 +121,20 @@ impl Watchers {
         self.by_id.insert(id, Watcher { span, request, from, previous_from, is_quiet: true });
     }
 
-    pub(super) fn cancel(&mut self, watch_id: i64, current: i64) {
+    pub(crate) fn cancel(&mut self, watch_id: i64, current: i64) {
         if self.remove(watch_id) || self.ended.remove(&watch_id) {
             self.send(WatchResponse { watch_id, canceled: true, ..WatchResponse::default() }, current);
         }
     }
 
     /// Reports progress as soon as all watchers have reached the revision `known`.
-    pub(super) fn request_progress(&mut self, known: i64) {
+    pub(crate) fn request_progress(&mut self, known: i64) {
         (self.wants_progress, self.furthest) = (!self.by_id.is_empty(), self.furthest.max(known));
         self.report_progress();
     }
 
     /// Reports progress to the quiet watchers that have asked for it at their creation.
-    pub(super) fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         let last = self.next - 1;
         for (&watch_id, watcher) in self.by_id.iter_mut().filter(|(_, it)| it.request.progress_notify) {
             let is_current = last >= self.furthest && !self.lagging.contains(&watch_id);
@@ -146,7 +146,7 @@ impl Watchers {
     }
 
     /// Takes all events from the revision that `group` needs to before `next`.
-    pub(super) fn deliver(&mut self, group: Group, events: &[Arc<Event>], next: i64) {
+    pub(crate) fn deliver(&mut self, group: Group, events: &[Arc<Event>], next: i64) {
         if group == Group::Current {
             (self.next, self.furthest) = (next, self.furthest.max(next - 1));
         }
@@ -179,7 +179,7 @@ impl Watchers {
     }
 
     /// The revision that `group` needs is gone. Ends the watchers that need one below `compacted`.
-    pub(super) fn lose(&mut self, group: Group, compacted: i64) {
+    pub(crate) fn lose(&mut self, group: Group, compacted: i64) {
         let is_lost = |id: &i64| {
             self.by_id[id].from < compacted && (group == Group::Current || self.lagging.contains(id))
         };

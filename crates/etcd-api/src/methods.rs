@@ -14,16 +14,16 @@ use smr_proto::etcd::{
 };
 use tonic::Status;
 
-use super::store::Store;
-use super::{failure, kv, leases};
+use crate::store::Store;
+use crate::{failure, kv, leases};
 
 /// The release of etcd whose API is served. Clients choose their calls by it.
-pub(super) const VERSION: &str = "3.6.0";
+pub(crate) const VERSION: &str = "3.6.0";
 
-pub(super) type Messages<T> = BoxStream<'static, Result<T, Status>>;
+pub(crate) type Messages<T> = BoxStream<'static, Result<T, Status>>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Method {
+pub(crate) enum Method {
     Range,
     Put,
     DeleteRange,
@@ -42,7 +42,7 @@ pub(super) enum Method {
 }
 
 /// Each method with its service, and with its paths in the JSON form below `/v3/`.
-pub(super) const METHODS: &[(Method, &str, &[&str])] = &[
+pub(crate) const METHODS: &[(Method, &str, &[&str])] = &[
     (Method::Range, "KV", &["kv/range"]),
     (Method::Put, "KV", &["kv/put"]),
     (Method::DeleteRange, "KV", &["kv/deleterange"]),
@@ -61,12 +61,12 @@ pub(super) const METHODS: &[(Method, &str, &[&str])] = &[
 ];
 
 impl Method {
-    pub(super) fn is_streamed(self) -> bool {
+    pub(crate) fn is_streamed(self) -> bool {
         matches!(self, Method::Watch | Method::LeaseKeepAlive)
     }
 
     /// `url` gives the one under which the caller knows the gateway.
-    pub(super) async fn call(
+    pub(crate) async fn call(
         self,
         store: &Store,
         request: Bytes,
@@ -99,7 +99,7 @@ impl Method {
     }
 }
 
-pub(super) fn keep_alive(store: Arc<Store>, requests: Messages<Bytes>) -> Messages<Vec<u8>> {
+pub(crate) fn keep_alive(store: Arc<Store>, requests: Messages<Bytes>) -> Messages<Vec<u8>> {
     /// A client renews all its leases on one stream, and each renewal takes a slot's time.
     const AT_ONCE: usize = 64;
     let renew = move |request| {
@@ -109,13 +109,13 @@ pub(super) fn keep_alive(store: Arc<Store>, requests: Messages<Bytes>) -> Messag
     requests.map_ok(renew).try_buffered(AT_ONCE).boxed()
 }
 
-pub(super) fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
+pub(crate) fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
     M::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// Clients connect to the members that they find here, so the gateway names itself.
 fn members(store: &Store, url: String) -> MemberListResponse {
-    let name = store.gateway.config.descriptor.name.clone();
+    let name = store.gateway.descriptor().name.clone();
     MemberListResponse {
         header: store.header(0),
         members: vec![Member { id: store.id, name, client_ur_ls: vec![url] }],

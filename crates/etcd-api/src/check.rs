@@ -9,7 +9,7 @@ use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
 use tonic::Status;
 
-use super::failure::{invalid, too_large};
+use crate::failure::{invalid, too_large};
 
 /// Largest request that writes, in bytes.
 const WRITE_BYTES_MAX: usize = 3 << 19;
@@ -19,7 +19,7 @@ const OPS_MAX: usize = 128;
 
 const TOO_MANY: &str = "too many operations in txn request";
 
-pub(super) fn request(request: &Request) -> Result<(), Status> {
+pub(crate) fn request(request: &Request) -> Result<(), Status> {
     operation(request, OPS_MAX)?;
     let (writes, bytes) = match request {
         Request::RequestRange(_) => return Ok(()),
@@ -35,11 +35,11 @@ pub(super) fn request(request: &Request) -> Result<(), Status> {
     if writes && bytes > WRITE_BYTES_MAX { Err(too_large()) } else { Ok(()) }
 }
 
-pub(super) fn requests(ops: &[RequestOp]) -> impl Iterator<Item = &Request> {
+pub(crate) fn requests(ops: &[RequestOp]) -> impl Iterator<Item = &Request> {
     ops.iter().filter_map(|op| op.request.as_ref())
 }
 
-pub(super) fn range(range: &RangeRequest) -> Result<(), Status> {
+pub(crate) fn range(range: &RangeRequest) -> Result<(), Status> {
     has_key(&range.key)?;
     let is_known = SortOrder::try_from(range.sort_order).and(SortTarget::try_from(range.sort_target)).is_ok();
     refuse_if(!is_known, "invalid sort option")

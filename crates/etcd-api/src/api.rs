@@ -10,17 +10,14 @@ use axum::http::header::HOST;
 use axum::http::request::Parts;
 use axum::routing::{get, post};
 use futures_util::{StreamExt, stream};
+use smr_gateway::{Code, Gateway, Part};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 
-use super::feed::Feeds;
-use super::methods::{self, METHODS, Messages, Method};
-use super::store::Store;
-use super::{failure, grpc, json};
-use crate::admission;
-use crate::budget::Part;
-use crate::error::Code;
-use crate::gateway::Gateway;
+use crate::feed::Feeds;
+use crate::methods::{self, METHODS, Messages, Method};
+use crate::store::Store;
+use crate::{failure, grpc, json};
 
 /// Most requests in progress, and most streams.
 const REQUESTS_MAX: usize = 8192;
@@ -29,10 +26,10 @@ const REQUESTS_MAX: usize = 8192;
 const BODY_BYTES_MAX: usize = 4 << 20;
 
 /// Largest request within a stream, and largest body of a stream in JSON. The budget does not count these.
-pub(super) const STREAMED_BYTES_MAX: usize = 128 << 10;
+pub(crate) const STREAMED_BYTES_MAX: usize = 128 << 10;
 
-pub(super) struct Api {
-    pub(super) store: Arc<Store>,
+pub(crate) struct Api {
+    pub(crate) store: Arc<Store>,
     feeds: Feeds,
     listen: SocketAddr,
     scheme: &'static str,
@@ -42,7 +39,7 @@ pub(super) struct Api {
 }
 
 impl Api {
-    pub(super) fn new(gateway: Arc<Gateway>, listen: SocketAddr, scheme: &'static str) -> Api {
+    pub(crate) fn new(gateway: Arc<Gateway>, listen: SocketAddr, scheme: &'static str) -> Api {
         Api {
             store: Arc::new(Store::new(gateway)),
             feeds: Feeds::default(),
@@ -54,7 +51,7 @@ impl Api {
         }
     }
 
-    pub(super) fn grpc(self: &Arc<Api>) -> Router {
+    pub(crate) fn grpc(self: &Arc<Api>) -> Router {
         let mut router = Router::new();
         for &(method, service, _) in METHODS {
             let respond = move |State(api), request: Request| grpc::respond(api, method, request);
@@ -63,7 +60,7 @@ impl Api {
         router.fallback(grpc::not_found).with_state(Arc::clone(self))
     }
 
-    pub(super) fn json(self: &Arc<Api>) -> Router {
+    pub(crate) fn json(self: &Arc<Api>) -> Router {
         let mut router = Router::new().route("/version", get(json::version));
         for &(method, service, paths) in METHODS {
             let types = json::types(service, method);
@@ -77,14 +74,14 @@ impl Api {
     }
 
     /// Ends all streams.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.is_stopped.send_replace(true);
     }
 
     /// A whole body, which counts against the budget until its part is dropped.
-    pub(super) async fn read(&self, method: Method, body: Body) -> Result<(Bytes, Part), Status> {
+    pub(crate) async fn read(&self, method: Method, body: Body) -> Result<(Bytes, Part), Status> {
         let bytes_max = if method.is_streamed() { STREAMED_BYTES_MAX } else { BODY_BYTES_MAX };
-        let read = admission::read(body, &self.store.gateway.bodies, bytes_max).await;
+        let read = self.store.gateway.read_body(body, bytes_max).await;
         read.map_err(|error| match error.code {
             Code::Busy => failure::too_many_requests(),
             Code::TooLarge => Status::resource_exhausted(error.text),
@@ -92,7 +89,7 @@ impl Api {
         })
     }
 
-    pub(super) async fn call(&self, method: Method, head: &Parts, request: Bytes) -> Result<Vec<u8>, Status> {
+    pub(crate) async fn call(&self, method: Method, head: &Parts, request: Bytes) -> Result<Vec<u8>, Status> {
         /// As in etcd.
         const BYTES_MAX: usize = 2 << 20;
         if request.len() > BYTES_MAX {
@@ -104,7 +101,7 @@ impl Api {
     }
 
     /// The responses end with the first failure.
-    pub(super) fn open(
+    pub(crate) fn open(
         &self,
         method: Method,
         head: &Parts,

@@ -1,52 +1,51 @@
 //! Failures with the codes and texts of etcd. Its clients compare the texts.
 
 use smr_app::builtin::etcd::Refusal;
+use smr_gateway::{Code, Error};
 use smr_wire::client::STATE_FULL;
 use tonic::Status;
 
-use crate::error::{Code, Error};
+pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-pub(super) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-
-pub(super) fn invalid(text: &str) -> Status {
+pub(crate) fn invalid(text: &str) -> Status {
     Status::invalid_argument(format!("etcdserver: {text}"))
 }
 
-pub(super) fn too_large() -> Status {
+pub(crate) fn too_large() -> Status {
     invalid("request is too large")
 }
 
-pub(super) fn too_many_requests() -> Status {
+pub(crate) fn too_many_requests() -> Status {
     Status::resource_exhausted("etcdserver: too many requests")
 }
 
 /// The request may have had its effect.
-pub(super) fn timed_out() -> Status {
+pub(crate) fn timed_out() -> Status {
     Status::unavailable("etcdserver: request timed out")
 }
 
-pub(super) fn no_leader() -> Status {
+pub(crate) fn no_leader() -> Status {
     Status::unavailable("etcdserver: no leader")
 }
 
-pub(super) fn stopped() -> Status {
+pub(crate) fn stopped() -> Status {
     Status::unavailable("etcdserver: server stopped")
 }
 
-pub(super) fn unimplemented(what: &str) -> Status {
+pub(crate) fn unimplemented(what: &str) -> Status {
     Status::unimplemented(format!("smrcloud does not implement {what}; docs/etcd.md names what replaces it"))
 }
 
-pub(super) fn other_application() -> Status {
+pub(crate) fn other_application() -> Status {
     Status::failed_precondition("the service does not answer as one with `builtin = \"etcd\"`")
 }
 
 /// Another application refuses in text.
-pub(super) fn of_text(reply: &[u8]) -> Status {
+pub(crate) fn of_text(reply: &[u8]) -> Status {
     Status::failed_precondition(format!("the service answers: {}", String::from_utf8_lossy(reply)))
 }
 
-pub(super) fn refused(refusal: Refusal) -> Status {
+pub(crate) fn refused(refusal: Refusal) -> Status {
     match refusal {
         Refusal::Compacted => Status::out_of_range(COMPACTED),
         Refusal::FutureRevision => {
@@ -63,7 +62,7 @@ pub(super) fn refused(refusal: Refusal) -> Status {
     }
 }
 
-pub(super) fn of_call(error: &Error) -> Status {
+pub(crate) fn of_call(error: &Error) -> Status {
     match error.code {
         Code::Forbidden if error.text.contains(STATE_FULL) => {
             Status::resource_exhausted("etcdserver: mvcc: database space exceeded")

@@ -13,11 +13,11 @@ use tonic::server::Grpc;
 use tonic::{Status, Streaming};
 use tower::service_fn;
 
-use super::api::{Api, STREAMED_BYTES_MAX};
-use super::failure;
-use super::methods::Method;
+use crate::api::{Api, STREAMED_BYTES_MAX};
+use crate::failure;
+use crate::methods::Method;
 
-pub(super) async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
+pub(crate) async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let (api, head) = (&api, &head);
     if method.is_streamed() {
@@ -39,13 +39,13 @@ pub(super) async fn respond(api: Arc<Api>, method: Method, request: Request) -> 
     Grpc::new(Encoded).unary(call, Request::new(Body::from(bytes))).await.map(Body::new)
 }
 
-pub(super) async fn not_found(uri: Uri) -> Response {
+pub(crate) async fn not_found(uri: Uri) -> Response {
     failure::unimplemented(uri.path()).into_http()
 }
 
 /// The codec of messages that are encoded already.
 #[derive(Clone, Copy)]
-pub(super) struct Encoded;
+pub(crate) struct Encoded;
 
 /// Most messages are small, and each request has buffers of its own.
 fn buffers() -> BufferSettings {

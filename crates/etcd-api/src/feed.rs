@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::store::Store;
+use crate::store::Store;
 
 /// Most bytes of events in the ring.
 const RING_BYTES_MAX: usize = 16 << 20;
@@ -27,29 +27,29 @@ const QUIET: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
-pub(super) struct Feeds(Mutex<Weak<Feed>>);
+pub(crate) struct Feeds(Mutex<Weak<Feed>>);
 
 /// Its task ends with its last stream of watchers.
-pub(super) struct Feed {
-    pub(super) ring: watch::Sender<Ring>,
+pub(crate) struct Feed {
+    pub(crate) ring: watch::Sender<Ring>,
     /// Makes it read up to the revision that replies have named, in case a contact withholds pushes.
-    pub(super) hurry: Arc<Notify>,
+    pub(crate) hurry: Arc<Notify>,
     _task: JoinSet<()>,
 }
 
 /// All events of the revisions from `first` to before `next`.
 #[derive(Default)]
-pub(super) struct Ring {
+pub(crate) struct Ring {
     first: i64,
-    pub(super) next: i64,
+    pub(crate) next: i64,
     events: VecDeque<Arc<Event>>,
     bytes: usize,
     /// Whether the service has failed to answer.
-    pub(super) is_silent: bool,
+    pub(crate) is_silent: bool,
 }
 
 impl Feeds {
-    pub(super) fn join(&self, store: &Arc<Store>) -> Arc<Feed> {
+    pub(crate) fn join(&self, store: &Arc<Store>) -> Arc<Feed> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.upgrade().unwrap_or_else(|| {
             let (ring, mut task) = (watch::Sender::new(Ring::default()), JoinSet::new());
@@ -64,7 +64,7 @@ impl Feeds {
 
 impl Ring {
     /// Whole revisions from `first` on, and the one after them. `None` if it has dropped that one.
-    pub(super) fn revisions(&self, first: i64) -> Option<(Vec<Arc<Event>>, i64)> {
+    pub(crate) fn revisions(&self, first: i64) -> Option<(Vec<Arc<Event>>, i64)> {
         let (mut events, mut bytes) = (Vec::<Arc<Event>>::new(), 0);
         for event in self.events.range(self.events.partition_point(|event| revision(event) < first)..) {
             if bytes >= BATCH_BYTES && events.last().is_some_and(|last| revision(last) < revision(event)) {
@@ -88,12 +88,12 @@ impl Ring {
     }
 }
 
-pub(super) fn revision(event: &Event) -> i64 {
+pub(crate) fn revision(event: &Event) -> i64 {
     event.entry.modified.revision
 }
 
 /// With its large values, at most.
-pub(super) fn whole_bytes(event: &Event) -> usize {
+pub(crate) fn whole_bytes(event: &Event) -> usize {
     let parts = usize::from(event.entry.parts) + event.previous.as_ref().map_or(0, |it| it.parts.into());
     stored_bytes(event) + parts * PART_BYTES
 }
