@@ -16,9 +16,9 @@ use smr_consensus::trusted_core::{Item, Register, Scope};
 use smr_consensus::view_change_votes::ViewChangeVote;
 use smr_consensus::{Batch, Entry, EntryBody, Group, LocalReplica, Message, Record, SystemEntry, Written};
 use smr_crypto::{Digest, IdentityKey, Verifier};
-use smr_mutate::pins::Pins;
 use smr_wire::client::FaultModel;
 use smr_wire::{Call, ConfigurationNumber, ReplicaId, Request, ServiceId, Slot, Timestamp, View};
+use smr_wire_fuzz::pins::Pins;
 
 fn hash(bytes: &[u8]) -> String {
     Digest::plain(&[bytes]).to_string()

@@ -2,7 +2,7 @@
 
 use smr_crypto::Digest;
 use smr_crypto::boot::Evidence;
-use smr_mutate::{Dice, Encoding, runs};
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 /// The statement of boot `number`, in the form of `node::trusted::tpm`. The replica's key consists of ones,
 /// and the key of the trusted core of bytes with that number.

@@ -5,7 +5,7 @@ use std::path::Path;
 use smr_crypto::dkg::{Assurance, Ceremony, Command, Dealing, DecryptionKey, Progress, Setup};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, merkle};
-use smr_mutate::pins::Pins;
+use smr_wire_fuzz::pins::Pins;
 
 fn hash(bytes: &[u8]) -> String {
     Digest::plain(&[bytes]).to_string()

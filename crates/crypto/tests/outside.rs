@@ -4,7 +4,7 @@
 use smr_crypto::dkg::{Assurance, Ceremony, Command, Dealing, DecryptionKey, Phase, Reason, Setup};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Signature, merkle};
-use smr_mutate::{Dice, Encoding, runs};
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 /// Default number of executions for operations on points, which take a millisecond each.
 const EXECUTIONS: u64 = 400;

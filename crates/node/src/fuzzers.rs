@@ -19,8 +19,6 @@ use smr_consensus::view_change_votes::ViewChangeVote;
 use smr_consensus::{Batch, Entry, LocalReplica, Message as Ordering, ProtocolName};
 use smr_crypto::dkg::{Dealing, DecryptionKey};
 use smr_crypto::{Digest, IdentityKey, PublicKey, threshold::ServiceKey};
-use smr_mutate::pins::Pins;
-use smr_mutate::{Dice, Encoding, runs, text};
 use smr_replica::message::PeerMessage;
 use smr_replica::{
     Config, Event, FirstConfiguration, Genesis, KnownReplicas, Member, Message, Scheduling, Version,
@@ -32,6 +30,8 @@ use smr_wire::{
     Access, Call, ClientId, Command, ConfigurationNumber, Epoch, FromContact, ReplicaId, Request,
     RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact, View,
 };
+use smr_wire_fuzz::pins::Pins;
+use smr_wire_fuzz::{Dice, Encoding, runs, text};
 use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -2,8 +2,8 @@
 //! panic, and its errors are safe to print.
 
 use smr_consensus::profile::Profile;
-use smr_mutate::{Dice, runs, text};
 use smr_plan::{Blueprint, Description, Facts, FaultModel, plan};
+use smr_wire_fuzz::{Dice, runs, text};
 
 const EXAMPLES: [&str; 4] = [
     include_str!("../../../examples/kv.toml"),

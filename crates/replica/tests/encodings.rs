@@ -11,7 +11,6 @@ use smr_consensus::trusted_core::AttestedDealing;
 use smr_crypto::dkg::{Command, Confirm, Dealing, DecryptionKey};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Signature, merkle};
-use smr_mutate::pins::Pins;
 use smr_replica::erasure::{Erasure, NextKey};
 use smr_replica::idempotency::Keyed;
 use smr_replica::message::{Offer, PeerMessage};
@@ -32,6 +31,7 @@ use smr_wire::idempotency::IdempotencyKey;
 use smr_wire::{
     ClientId, ConfigurationNumber, Epoch, Outcome, ReplicaId, RequestNumber, SessionId, Slot, Timestamp,
 };
+use smr_wire_fuzz::pins::Pins;
 
 fn hash(bytes: &[u8]) -> String {
     Digest::plain(&[bytes]).to_string()

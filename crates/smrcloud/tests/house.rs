@@ -69,8 +69,8 @@ const EDGES: &[&str] = &[
     "transport/src",
     "docker/src",
     "os/src",
-    "mutate/src/pins",
-    "mutate/src/runs",
+    "wire-fuzz/src/pins",
+    "wire-fuzz/src/runs",
 ];
 
 fn code_map() -> &'static str {
@@ -237,9 +237,9 @@ fn clients_do_not_know_the_group() {
 fn crypto_os_store_and_uds_know_nothing_of_replication() {
     for name in ["crypto", "os", "store", "uds"] {
         let manifest = read(&crates().join(name).join("Cargo.toml"));
-        // `mutate` serves tests only.
+        // `wire-fuzz` serves tests only.
         let mut imports = own_dependencies(&manifest, |section| section.ends_with("dependencies"));
-        imports.retain(|import| import != "mutate");
+        imports.retain(|import| import != "wire-fuzz");
         assert!(imports.is_empty(), "{name} imports {imports:?} of ours");
     }
 }

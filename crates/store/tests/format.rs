@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use smr_mutate::pins::Pins;
 use smr_store::{ChunkName, OpenError, Store, StoreConfig, StoreError};
+use smr_wire_fuzz::pins::Pins;
 
 use crate::common::Memory;
 

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use smr_crypto::threshold::{ServiceKey, ServiceSignature};
 use smr_crypto::{Digest, IdentityKey, PublicKey, merkle};
-use smr_mutate::pins::Pins;
 use smr_wire::client::{
     CommandId, Contact, Descriptor, EXPIRED, EndpointCertificate, Endpoints, FaultModel, ProofKind,
     TimedCommand, WIRE_VERSION,
@@ -14,6 +13,7 @@ use smr_wire::{
     Access, Call, ClientId, Command, Epoch, FromContact, Hint, Outcome, Refusal, Reply, ReplyProof, Request,
     RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact,
 };
+use smr_wire_fuzz::pins::Pins;
 
 fn hash(bytes: &[u8]) -> String {
     Digest::plain(&[bytes]).to_string()
@@ -122,12 +122,12 @@ fn descriptor() -> Descriptor {
 #[test]
 fn changed_descriptors_are_refused_or_written_back_unchanged() {
     let text = serde_json::to_string(&descriptor()).expect("plain");
-    let mut dice = smr_mutate::Dice::new(smr_mutate::runs::seed());
+    let mut dice = smr_wire_fuzz::Dice::new(smr_wire_fuzz::runs::seed());
     let mut read = 0;
-    let mut counted = smr_mutate::runs::Counted::new("descriptors");
-    for _ in 0..smr_mutate::runs::executions(5_000) {
+    let mut counted = smr_wire_fuzz::runs::Counted::new("descriptors");
+    for _ in 0..smr_wire_fuzz::runs::executions(5_000) {
         counted.one();
-        let changed = smr_mutate::text::change(&text, &text, &mut dice);
+        let changed = smr_wire_fuzz::text::change(&text, &text, &mut dice);
         let Ok(descriptor) = serde_json::from_str::<Descriptor>(&changed) else { continue };
         let again = serde_json::to_string(&descriptor).expect("plain");
         assert_eq!(serde_json::from_str::<Descriptor>(&again).ok(), Some(descriptor));

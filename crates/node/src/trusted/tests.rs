@@ -4,9 +4,9 @@ use smr_consensus::Config;
 use smr_consensus::trusted_core::{ITEMS_MAX, Item, Scope};
 use smr_crypto::dkg::{Assurance, DealingSeed, DecryptionKey, Setup};
 use smr_crypto::{Digest, IdentityKey, Verifier};
-use smr_mutate::{Dice, Encoding, runs};
 use smr_replica::genesis::MEMBERS_MAX;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot, View};
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 use super::exchange::{Ask, Misuse, PACKET_BYTES_MAX, Said, WINDOW_SLOTS_MAX};
 use super::inside::Core;

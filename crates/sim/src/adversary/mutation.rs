@@ -19,10 +19,10 @@ use smr_consensus::sync::SyncMessage;
 use smr_consensus::view_change_votes::ViewChangeVote;
 use smr_consensus::{Batch, Entry, LocalReplica, Message as Ordering};
 use smr_crypto::{Digest, Signature};
-use smr_mutate::{Dice, Encoding};
 use smr_replica::Message;
 use smr_replica::message::{Offer, PeerMessage};
 use smr_wire::{ReplicaId, Reply, Timestamp};
+use smr_wire_fuzz::{Dice, Encoding};
 
 use crate::rng::Rng;
 

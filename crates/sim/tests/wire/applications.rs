@@ -7,10 +7,10 @@ use smr_app::host::SlotRules;
 use smr_app::state::{Chunk, Section, Taken};
 use smr_app::{AnyHost, HostCommand, HostConfig, HostEvent, Rulings, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
-use smr_mutate::{Dice, runs, text};
 use smr_replica::Version;
 use smr_uds::Seeded;
 use smr_wire::{ClientId, Slot, Timestamp};
+use smr_wire_fuzz::{Dice, runs, text};
 
 use crate::alone;
 

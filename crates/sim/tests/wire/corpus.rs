@@ -8,7 +8,6 @@ use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Paxos, Pbft};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Message as Ordering, lanes, pbft};
-use smr_mutate::Encoding;
 use smr_replica::sessions::Session;
 use smr_replica::system::SystemCommand;
 use smr_replica::{Genesis, Message, Order, Settings, Version};
@@ -17,6 +16,7 @@ use smr_sim::world::faults::Fault;
 use smr_sim::world::{World, hasty_config};
 use smr_sim::{Campaign, Misdeed};
 use smr_wire::{FromContact, ToContact};
+use smr_wire_fuzz::Encoding;
 
 use crate::kinds::Kinds;
 use crate::rare;

@@ -4,11 +4,11 @@
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_mutate::{Dice, Encoding, runs};
 use smr_replica::sessions::Session;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
 use smr_replica::{Message, Order};
 use smr_wire::{FromContact, ToContact};
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 use crate::corpus::Corpus;
 use crate::{alone, measured};

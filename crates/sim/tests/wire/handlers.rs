@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use smr_app::{CommandOutcome, SlotWork};
 use smr_consensus::ProtocolName;
 use smr_consensus::trusted_core::SoftwareCore;
-use smr_mutate::{Dice, Encoding, runs};
 use smr_replica::effect::Observation;
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Halt, Incoming, Input, Message, Phase, Replica, Timer};
@@ -18,6 +17,7 @@ use smr_sim::trace::Said;
 use smr_sim::world::World;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot, Timestamp};
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 use crate::corpus::{self, Corpus, Run, STEPS, world};
 use crate::kinds::Kinds;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use smr_client::{Config, ContactId, Effect, Event, Invocation, ProofCheck, Ticket};
 use smr_crypto::threshold::ServiceSignature;
 use smr_crypto::{Digest, IdentityKey, merkle};
-use smr_mutate::{Dice, Encoding, runs};
 use smr_wire::client::{CommandId, ProofKind};
 use smr_wire::{
     Call, ClientId, FromContact, Outcome, Reply, ReplyProof, Request, ServiceId, SessionId, Slot, Timestamp,
     ToContact,
 };
+use smr_wire_fuzz::{Dice, Encoding, runs};
 
 use crate::alone;
 use crate::corpus::Corpus;

@@ -1,7 +1,7 @@
 use smr_crypto::dkg::DecryptionKey;
-use smr_mutate::{Dice, runs, text};
 use smr_os::files::{Secrecy, write_atomically};
 use smr_replica::{FirstConfiguration, Member, Version};
+use smr_wire_fuzz::{Dice, runs, text};
 
 use super::*;
 

@@ -1,5 +1,5 @@
 use smr_crypto::boot::key_area;
-use smr_mutate::{Dice, runs};
+use smr_wire_fuzz::{Dice, runs};
 
 use super::*;
 use swtpm::Swtpm;

@@ -228,8 +228,8 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use smr_crypto::PublicKey;
-    use smr_mutate::Dice;
     use smr_wire::{RequestNumber, SessionId};
+    use smr_wire_fuzz::Dice;
 
     use super::*;
     use crate::state::sessions::{Opening, Verdict};
