@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use smr_app_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
 use smr_crypto::Digest;
-use smr_fuzz::{Budget, Campaign, Report, Schedule, Sources, Subject, WarningKind};
 use smr_node::program::digest;
 use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_pack::{PACKAGES_FLAG, Pack, Scratch, TRIAL_VERB};
@@ -291,7 +291,7 @@ fn gap(report: &Report, wanted: Fuzzing) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use smr_fuzz::{Tally, Warning};
+    use smr_app_fuzz::{Tally, Warning};
 
     use super::*;
 

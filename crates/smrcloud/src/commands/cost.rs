@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use smr_app_fuzz::{Budget, Campaign, CostMeter, SLOT_COMMANDS, Subject};
 use smr_bench::{COMMANDS_BYTES_MAX, CommandFile, Fit};
-use smr_fuzz::{Budget, Campaign, CostMeter, SLOT_COMMANDS, Subject};
 use smr_plan::{Application, Blueprint, ProgramCost};
 
 use super::subject::Builds;

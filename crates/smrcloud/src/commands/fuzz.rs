@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use smr_fuzz::{Budget, Campaign, Finding, History, News, Report, Subject};
+use smr_app_fuzz::{Budget, Campaign, Finding, History, News, Report, Subject};
 use smr_text::shell::quoted;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::WIDTH;

@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use smr_app::builtin;
+use smr_app_fuzz::{Sources, Subject};
 use smr_cloud::Subjects;
-use smr_fuzz::{Sources, Subject};
 use smr_plan::{Application, Blueprint};
 use tempfile::TempDir;
 

@@ -179,7 +179,7 @@ struct Verdict {
     undecided: Vec<Located<Undecided>>,
     /// Of scripts that the fuzzer wrote.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    findings: Vec<smr_fuzz::Finding>,
+    findings: Vec<smr_app_fuzz::Finding>,
 }
 
 /// A finding, with the file and line of its command.

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use serde_json::{Value, json};
-use smr_fuzz::{Call, Kind, Schedule, Sources, Step, Subject};
+use smr_app_fuzz::{Call, Kind, Schedule, Sources, Step, Subject};
 
 use super::deployed::{Deployed, PAXOS};
 use super::example;
@@ -102,7 +102,7 @@ fn commands_that_run_one_after_the_other_need_no_locks() {
     let visits = [Step::Slot(vec![Call::new(0, "visit".into()); 2])];
     let kinds = [Schedule::Auto, Schedule::Sequential].map(|schedule| {
         subject.schedule = schedule;
-        smr_fuzz::repeat(&subject, &visits).expect("it starts").map(|finding| finding.kind)
+        smr_app_fuzz::repeat(&subject, &visits).expect("it starts").map(|finding| finding.kind)
     });
     assert_eq!(kinds, [Some(Kind::LostUpdate), None]);
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use smr_fuzz::{Call, HEADER, History, Step, Subject};
+use smr_app_fuzz::{Call, HEADER, History, Step, Subject};
 
 use super::script::Action;
 use super::{Case, Failed, Verdict, scripts_in};
@@ -25,7 +25,8 @@ pub(super) fn check(builds: &[Subject], scripts: &[Vec<Case>], output: Output) -
     }
     let mut verdict = Verdict::default();
     for script in scripts {
-        let found = builds.iter().find_map(|build| smr_fuzz::repeat(build, &history_of(script)).transpose());
+        let found =
+            builds.iter().find_map(|build| smr_app_fuzz::repeat(build, &history_of(script)).transpose());
         let Some(finding) = found.transpose().map_err(Trouble::new)? else {
             verdict.passed += 1;
             continue;
