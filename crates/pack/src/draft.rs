@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_os::files::FileError;
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 use crate::archive::Archive;
 use crate::manifest::Tar;

@@ -51,7 +51,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_os::files::FileError;
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 use archive::{BYTES_MAX, ENTRIES_MAX};
 use confinement::CannotConfine;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_plan::{Env, Transport};
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 use crate::abi::Abi;
 

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 use smr_text::untrusted::one_line;
 
 use crate::archive::Archive;

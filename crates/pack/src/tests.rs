@@ -194,7 +194,7 @@ fn rules_are_a_part_of_the_application_but_its_secret_is_not() {
     let [handed, bound, lax] = ["../handed", "../bound", "../lax"].map(|name| project.path(name));
     draft.write(&binary, Rules::ALL, &[], &handed).unwrap();
     let (pack, rules) =
-        (Pack::open(&handed).unwrap(), Rules { secret: Some(smr_remote::Secret::random()), ..Rules::ALL });
+        (Pack::open(&handed).unwrap(), Rules { secret: Some(smr_sdk_host::Secret::random()), ..Rules::ALL });
     pack.write_under(rules, &bound).unwrap();
     pack.write_under(Rules { is_strict: false, ..rules }, &lax).unwrap();
     assert!(pack.is_in(&bound, rules) && draft.is_in(&bound, &binary, rules));

@@ -17,7 +17,7 @@ use smr_node::trusted::inside;
 use smr_node::{Applications, NodeError, comparison, entry, program, rehearsal, replay};
 use smr_pack::confinement::{self, CannotConfine, Purpose};
 use smr_pack::{CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
-use smr_remote::{Builds, Launch, Remote, Rules, Transport};
+use smr_sdk_host::{Builds, Launch, Remote, Rules, Transport};
 use smr_trial::NotStarted;
 
 use crate::{output, trial_host};
@@ -170,7 +170,7 @@ impl Packed {
     fn start_in(&self, dir: PathBuf) -> Result<(Remote, Unpacked), NodeError> {
         let (launch, files) = self.unpack(dir, self.pack.rules)?;
         let remote = match self.pack.manifest.is_confined() {
-            true => Remote::with_notes(launch, smr_remote::log_at_limited_rate),
+            true => Remote::with_notes(launch, smr_sdk_host::log_at_limited_rate),
             false => Remote::start(launch),
         };
         Ok((remote.map_err(|error| NodeError::Application(error.to_string()))?, files))

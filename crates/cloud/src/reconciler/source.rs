@@ -11,7 +11,7 @@ use smr_node::program::digest;
 use smr_os::files::FileError;
 use smr_pack::{Draft, Pack, PackError, Packer, confinement, is_confined, upload};
 use smr_plan::{Application, Blueprint, Place};
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::DeployOptions;

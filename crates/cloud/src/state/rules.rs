@@ -2,8 +2,8 @@
 
 use smr_pack::Pack;
 use smr_plan::StatedRules;
-use smr_remote::{Rules, Secret};
 use smr_replica::Version;
+use smr_sdk_host::{Rules, Secret};
 
 use super::programs::Programs;
 use super::record_store::RecordStore;

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 
 use clap::Args;
 use smr_app::builtin;
-use smr_remote::{Builds, Launch, Transport};
+use smr_sdk_host::{Builds, Launch, Transport};
 use smr_trial::NotStarted;
 use smr_trial::server::{Hosted, IS_RUST, serve};
 

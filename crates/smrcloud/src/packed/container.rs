@@ -18,7 +18,7 @@ use std::process::{Command, Output, Stdio};
 use smr_crypto::Digest;
 use smr_node::program;
 use smr_pack::{Image, Pinned};
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 /// The verb of the guard.
 pub(super) const GUARD: &str = "guard";

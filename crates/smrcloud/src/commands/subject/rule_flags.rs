@@ -3,7 +3,7 @@
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use smr_plan::{Application, StatedRules};
-use smr_remote::Rules;
+use smr_sdk_host::Rules;
 
 use crate::commands::dev::project::only_description;
 use crate::commands::plan;

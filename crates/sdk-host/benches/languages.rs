@@ -1,7 +1,7 @@
 //! What a command and a lock cost in each language, beside Rust in the host's process, and beside a plain
 //! gRPC echo server of that language. It needs the programs that `sdk/LANGUAGE/build` makes.
 //!
-//! `cargo bench -p smr-remote --bench languages [-- LANGUAGE...]`. `SCHEDULER=rounds` chooses another preset
+//! `cargo bench -p smr-sdk-host --bench languages [-- LANGUAGE...]`. `SCHEDULER=rounds` chooses another preset
 //! than `mat`, with 16 primaries.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that fails has nothing to report")]
@@ -22,7 +22,7 @@ use smr_app::{
     Rulings, SlotWork,
 };
 use smr_crypto::{Digest, PublicKey};
-use smr_remote::{Launch, Remote, Transport};
+use smr_sdk_host::{Launch, Remote, Transport};
 use smr_uds::{Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
 use tokio::net::UnixStream;
@@ -57,9 +57,9 @@ fn measure(language: &str) {
         command: vec![dir.join("stub").into()],
         dir,
         transport: Transport::Unix,
-        builds: smr_remote::Builds::One,
-        rules: smr_remote::Rules::ALL,
-        variables: smr_remote::Rules::ALL.variables(&[].into()),
+        builds: smr_sdk_host::Builds::One,
+        rules: smr_sdk_host::Rules::ALL,
+        variables: smr_sdk_host::Rules::ALL.variables(&[].into()),
     };
     let mut stub = Hosted::new(|config, sink| Remote::start(launch).unwrap().host(config, sink).unwrap());
     let (stub_id, echo_id) = (stub.execute(["pid".to_owned()]).parse().unwrap(), echo.process.id().unwrap());
