@@ -126,7 +126,7 @@ pub mod testing;
 #[doc(hidden)]
 pub use borsh;
 pub use smr_crypto::PublicKey;
-pub use smr_stored::stored;
+pub use smr_stored_macro::stored;
 pub use smr_wire::{ClientId, Timestamp};
 
 #[cfg(feature = "service")]
