@@ -25,5 +25,5 @@ mod stored;
 pub use error::Error;
 pub use operation::{AnyRequest, List, Mode, Operation, Request};
 pub use service::{Customer, Follower, Service, Unfollowed};
-pub use smr_ledger::Answer;
+pub use smr_offer_state::Answer;
 pub use stored::request_of;

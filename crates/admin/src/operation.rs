@@ -5,7 +5,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use smr_ledger::{Answer, Role, Work};
+use smr_offer_state::{Answer, Role, Work};
 
 use crate::error::Error;
 use crate::service::Service;

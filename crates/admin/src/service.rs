@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use smr_cloud::{DeployOptions, Home, Places, Progress, Record, RecordStore, ServiceDir};
-use smr_ledger::Answer;
+use smr_offer_state::Answer;
 use smr_plan::{Application, Blueprint};
 
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! Reads a request from the form in which a ledger stores it.
 
 use serde_json::Value;
-use smr_ledger::{ReleaseChoices, Work};
+use smr_offer_state::{ReleaseChoices, Work};
 
 use crate::operation::{AnyRequest, List, Request};
 use crate::operations::list;

@@ -23,7 +23,7 @@ mod usage;
 
 use std::sync::Arc;
 
-use smr_ledger::Role::{Deploy, Own, Provider, View};
+use smr_offer_state::Role::{Deploy, Own, Provider, View};
 
 use crate::server::Server;
 use listener::Listener;

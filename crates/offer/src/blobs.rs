@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use ring::digest::{Context, SHA256};
 use smr_crypto::Digest;
-use smr_ledger::Sha256;
+use smr_offer_state::Sha256;
 use tempfile::NamedTempFile;
 
 use crate::ledger::sha256;

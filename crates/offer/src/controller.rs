@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 
 use smr_cloud::adopt::adopt;
 use smr_cloud::{Event, Places, Record, RecordStore, ServiceDir, Supervision};
-use smr_ledger::commands::{Duty, Finish, Load, Store};
-use smr_ledger::{Name, Open, Service, Work};
+use smr_offer_state::commands::{Duty, Finish, Load, Store};
+use smr_offer_state::{Name, Open, Service, Work};
 use tokio::runtime::{self, Handle};
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 use tokio::time::sleep;

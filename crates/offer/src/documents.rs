@@ -3,8 +3,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_ledger::commands::{Account, Summary};
-use smr_ledger::{Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token};
+use smr_offer_state::commands::{Account, Summary};
+use smr_offer_state::{Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token};
 
 /// In `Accept`, it asks for the text of a command beside its document.
 pub const ANSWER_TYPE: &str = "application/vnd.smrcloud.answer+json";

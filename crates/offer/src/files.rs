@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 use smr_cloud::{DeployError, Record, RecordStore, ServiceDir, releases};
-use smr_ledger::{Name, Service, Sha256, Stored};
+use smr_offer_state::{Name, Service, Sha256, Stored};
 use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
 
@@ -85,8 +85,11 @@ impl Files {
 /// The name of a service on the provider's machines. Its fixed length keeps it from being part of another
 /// one.
 pub(crate) fn internal_name(service: &Service) -> ServiceName {
-    let name =
-        if service.is_ledger() { smr_ledger::NAME.to_owned() } else { format!("service-{:010}", service.id) };
+    let name = if service.is_ledger() {
+        smr_offer_state::NAME.to_owned()
+    } else {
+        format!("service-{:010}", service.id)
+    };
     ServiceName::new(&name).expect("it is a name")
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use smr_cloud::apply::occupied_place;
 use smr_cloud::{DeployOptions, Home, Places, Progress, RecordStore, ServiceDir, deploy, remove_unfinished};
-use smr_ledger::commands::PlaceUse;
-use smr_ledger::{Room, Spec};
+use smr_offer_state::commands::PlaceUse;
+use smr_offer_state::{Room, Spec};
 use smr_plan::{Place, ServiceName};
 use tracing::info;
 
@@ -21,7 +21,7 @@ const BYZANTINE_ZONES: usize = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn ledger_dir(home: &Home) -> ServiceDir {
-    home.service(&ServiceName::new(smr_ledger::NAME).expect("it is a name"))
+    home.service(&ServiceName::new(smr_offer_state::NAME).expect("it is a name"))
 }
 
 /// Deploys the ledger, and completes the key file. `begun` is the key of an attempt that was interrupted.
@@ -30,7 +30,8 @@ pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> 
     let (dir, provider) = (ledger_dir(home), Places::new(home.clone()));
     let zones: BTreeSet<_> = places.iter().map(|place| &place.zone).collect();
     let text = description(zones.len() >= BYZANTINE_ZONES);
-    let wanted = Wanted { client: Some(key.client().public()), ..Wanted::of(&text, &[smr_ledger::NAME]) };
+    let wanted =
+        Wanted { client: Some(key.client().public()), ..Wanted::of(&text, &[smr_offer_state::NAME]) };
     let planned = planning::plan(&wanted, None, &Vec::from_iter(places.iter().map(empty)));
     let mut blueprint =
         planned.map_err(|it| Failure::of(format!("cannot plan the ledger: {}", it.refusal)))?.blueprint;
@@ -67,14 +68,14 @@ pub(crate) fn empty(place: &Place) -> PlaceUse {
         (planning::capacity(place), serde_json::to_string(place).expect("plain data"));
     PlaceUse {
         name: place.name.to_string(),
-        place: smr_ledger::Place { capacity, is_drained: false, definition },
+        place: smr_offer_state::Place { capacity, is_drained: false, definition },
         taken: Room::default(),
         obstacles: Vec::new(),
     }
 }
 
 fn description(is_byzantine: bool) -> String {
-    let (name, against) = (smr_ledger::NAME, if is_byzantine { "byzantine" } else { "crash" });
+    let (name, against) = (smr_offer_state::NAME, if is_byzantine { "byzantine" } else { "crash" });
     format!(
         "name = {name:?}\n\n[application]\nbuiltin = {name:?}\n\n[wish]\nfaults = 1\nagainst = {against:?}\n"
     )

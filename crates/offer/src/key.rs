@@ -10,7 +10,7 @@ use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey};
-use smr_ledger::{Name, Reason, Refusal, Sealed};
+use smr_offer_state::{Name, Reason, Refusal, Sealed};
 use smr_os::files::{self, FileError, Secrecy};
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use smr_ledger::commands::{Duty, Fenced, Heartbeat, Resign};
+use smr_offer_state::commands::{Duty, Fenced, Heartbeat, Resign};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{info, warn};

@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard};
 use smr_client::connect::BadClient;
 use smr_client::{Client, Config, Failure};
 use smr_crypto::Digest;
-use smr_ledger::commands::{Acting, Action, Any, Command};
-use smr_ledger::{Caller, Name, Reason, Refusal, Sha256};
+use smr_offer_state::commands::{Acting, Action, Any, Command};
+use smr_offer_state::{Caller, Name, Reason, Refusal, Sha256};
 use smr_wire::{Descriptor, ServiceId};
 
 use crate::key::Key;

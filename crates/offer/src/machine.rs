@@ -1,7 +1,7 @@
 //! What a server cannot offer because its machine cannot confine. Each question tries the machine again, so a
 //! repair needs no restart. These answers only explain: a confined program never starts without its sandbox.
 
-use smr_ledger::{Reason, Refusal};
+use smr_offer_state::{Reason, Refusal};
 use smr_pack::confinement::{check, check_limits};
 use smr_plan::{Blueprint, Place, PlaceKind};
 

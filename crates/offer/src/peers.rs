@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use smr_ledger::Sha256;
+use smr_offer_state::Sha256;
 use smr_transport::tls::{self, ChannelKey, ClientStream, Expect};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

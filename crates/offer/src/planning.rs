@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use smr_crypto::PublicKey;
-use smr_ledger::commands::PlaceUse;
-use smr_ledger::{Capacity, Footprint, Reason, Refusal, Room};
+use smr_offer_state::commands::PlaceUse;
+use smr_offer_state::{Capacity, Footprint, Reason, Refusal, Room};
 use smr_plan::description::Offer;
 use smr_plan::planner::PLACES_MAX;
 use smr_plan::{
@@ -364,7 +364,11 @@ mod tests {
             let (capacity, definition) = (capacity(&place), serde_json::to_string(&place).unwrap());
             PlaceUse {
                 name: place.name.to_string(),
-                place: smr_ledger::Place { capacity, is_drained: name.to_lowercase() != *name, definition },
+                place: smr_offer_state::Place {
+                    capacity,
+                    is_drained: name.to_lowercase() != *name,
+                    definition,
+                },
                 taken: Room { millicores: *millicores, ..Room::default() },
                 obstacles: Vec::new(),
             }

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use smr_cloud::{DeployError, DeployOptions, Home, Record, RecordStore, ServiceDir};
-use smr_ledger::commands::PlaceUse;
-use smr_ledger::{Plan, Reason, Refusal, Service, Spec};
+use smr_offer_state::commands::PlaceUse;
+use smr_offer_state::{Plan, Reason, Refusal, Service, Spec};
 use smr_plan::{Blueprint, PlaceKind};
 use tokio::sync::{Notify, Semaphore};
 
@@ -127,7 +127,7 @@ impl Server {
         plan: impl FnOnce(&Wanted<'_>) -> Result<Blueprint, Unplanned> + Send + 'static,
     ) -> Result<Plan, Refusal> {
         let (description, mut builtins): (String, _) = (self.key.open(&spec.description)?, builtins());
-        builtins.push(smr_ledger::NAME);
+        builtins.push(smr_offer_state::NAME);
         let plan = move || {
             plan(&Wanted {
                 is_trusted: true,

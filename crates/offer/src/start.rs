@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use smr_cloud::Home;
-use smr_ledger::commands::{AddToken, Found, ListPlaces, SetPlaces};
-use smr_ledger::{DAY_MS, Name, Role};
+use smr_offer_state::commands::{AddToken, Found, ListPlaces, SetPlaces};
+use smr_offer_state::{DAY_MS, Name, Role};
 use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_plan::{Place, PlaceKind, PlaceName};
 use smr_wire::Descriptor;
@@ -148,7 +148,8 @@ async fn register(
     let (known, files, mut secret) =
         (server.ledger.call(ListPlaces { except: None }).await?, Files::read(&dir)?, None);
     if let Some(files) = files.as_ref().filter(|_| known.is_empty()) {
-        let stored = files.stored(&dir, &smr_ledger::NAME.parse().expect("it is a name"), &server.key)?;
+        let stored =
+            files.stored(&dir, &smr_offer_state::NAME.parse().expect("it is a name"), &server.key)?;
         let (spec, (token, text)) =
             (founding::spec(&server.key, files.record.blueprint.replicas), add_token());
         secret = server.ledger.call(Found { spec, stored, token }).await?.then_some(text);

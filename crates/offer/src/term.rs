@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::{Duration, Instant, SystemTime};
 
-use smr_ledger::commands::LEASE_MS;
+use smr_offer_state::commands::LEASE_MS;
 
 /// The rest of the lease covers the drift between this clock and those of the ledger.
 const VALID: Duration = Duration::from_millis(LEASE_MS * 4 / 5);

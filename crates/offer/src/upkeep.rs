@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use smr_cloud::adopt::adopt;
 use smr_cloud::{DeployError, DeployOptions, Places, RecordStore, deploy, health};
-use smr_ledger::commands::{Blobs, Find, Load};
-use smr_ledger::{Name, Sealed};
+use smr_offer_state::commands::{Blobs, Find, Load};
+use smr_offer_state::{Name, Sealed};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -63,7 +63,8 @@ pub(crate) async fn revive(server: &Server) -> Result<(), Failure> {
 
 /// `copied` has the files of the ledger that this server has written last.
 async fn keep_up(server: &Server, copied: &mut Option<Sealed>) -> Result<(), Failure> {
-    let find = Find { customer: Name::provider(), name: smr_ledger::NAME.parse().expect("it is a name") };
+    let find =
+        Find { customer: Name::provider(), name: smr_offer_state::NAME.parse().expect("it is a name") };
     let ledger =
         server.ledger.call(find).await?.ok_or_else(|| Failure::of("the ledger does not list itself"))?;
     let files = ledger.stored.as_ref().map(|stored| stored.files.clone());

@@ -8,8 +8,8 @@ use smr_cloud::releases::Listed;
 use smr_cloud::risks::Risk;
 use smr_cloud::status::{ReplicaStatus, ServiceStatus};
 use smr_cloud::{Diagnosis, Places, ProcessUse, Record, ServiceDir, Usage};
-use smr_ledger::{Name, Process, Reading, Release, Replica, Status};
 use smr_node::command_times::VerbTimes;
+use smr_offer_state::{Name, Process, Reading, Release, Replica, Status};
 use smr_plan::{Application, Commands, Hazard};
 use smr_text::untrusted::one_line;
 use smr_wire::stream::ConsumerStatus;
@@ -26,14 +26,14 @@ pub(crate) fn status(
     diagnosis: Diagnosis,
     shown: &dyn Fn(&str) -> String,
 ) -> Status {
-    let risk = |Risk { kind, cause, cure }: &Risk| smr_ledger::Risk {
+    let risk = |Risk { kind, cause, cure }: &Risk| smr_offer_state::Risk {
         kind: kind.to_string(),
         cause: shown(cause),
         cure: shown(cure),
     };
     let risks = diagnosis.risks.iter().map(risk).collect();
     let (blueprint, shown) = (&record.blueprint, |text: &str| line(&shown(text)));
-    let promise = |promise: Promise| smr_ledger::Promise {
+    let promise = |promise: Promise| smr_offer_state::Promise {
         verdict: json!(promise.verdict).as_str().unwrap_or_default().to_owned(),
         promised: promise.promised.to_string(),
         measured: promise.measured.map(|amount| amount.to_string()),

@@ -52,7 +52,7 @@ pub(crate) trait Logs {
 }
 
 pub(crate) struct Releases {
-    /// The current one first. Each has at least the fields of a [`smr_ledger::Release`].
+    /// The current one first. Each has at least the fields of a [`smr_offer_state::Release`].
     pub(crate) kept: Value,
     pub(crate) is_stopped: bool,
     /// Whether the replicas may run a release that no running command will record.

@@ -4,7 +4,7 @@ use smr_cloud::Deployed;
 use smr_cloud::apply::apply;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::releases::{DryRun, rehearse};
-use smr_ledger::Answer;
+use smr_offer_state::Answer;
 use smr_plan::Blueprint;
 
 use crate::error::Error;

@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::brake::{BrakeError, PauseAction, PauseReport, TimeReport, pause, set_time};
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 use smr_replica::orders::pause::is_verb;
 use smr_text::shell::quoted;
 use smr_text::time::span;

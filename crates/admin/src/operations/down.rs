@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use smr_cloud::provider::{Ending, Left, Remains};
 use smr_cloud::{Losses, Removed, remove};
-use smr_ledger::Answer;
+use smr_offer_state::Answer;
 use smr_text::replicas::listed;
 
 use crate::error::Error;

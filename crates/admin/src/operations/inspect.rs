@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Shown, Subject, inspect, inspect_backup};
 use smr_cloud::restore::Backup;
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 use smr_plan::ServiceName;
 
 use crate::error::Error;

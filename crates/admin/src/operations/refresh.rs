@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::{Deployed, Wish};
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 use smr_text::replicas::listed;
 
 use crate::error::Error;

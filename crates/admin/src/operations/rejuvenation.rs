@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::apply::rejuvenate_every;
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 use smr_text::units::{DAY_MS, MINUTE_MS};
 
 use crate::error::Error;

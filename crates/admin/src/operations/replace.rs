@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::{Deployed, Wish};
 use smr_crypto::PublicKey;
-use smr_ledger::{Answer, Role, Work};
+use smr_offer_state::{Answer, Role, Work};
 use smr_wire::ReplicaId;
 
 use crate::error::Error;

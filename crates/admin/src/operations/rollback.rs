@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::releases::{self, Consent};
 use smr_cloud::{DeployError, DeployOptions, Deployed};
-use smr_ledger::{Answer, ReleaseChoices, Role, Work};
+use smr_offer_state::{Answer, ReleaseChoices, Role, Work};
 
 use super::apply::{self, Apply, Rehearse};
 use crate::error::Error;

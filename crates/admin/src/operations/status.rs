@@ -14,7 +14,7 @@ use smr_cloud::problem::Watch;
 use smr_cloud::promises::Promise;
 use smr_cloud::status::ServiceStatus;
 use smr_cloud::{BackupStatus, ServiceDir, health, scheduler};
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 
 use crate::error::Error;
 use crate::layout::shaped;

@@ -3,7 +3,7 @@
 use schemars::{Schema, SchemaGenerator};
 use smr_app::host::timers::{TimerAction, TimerStateKind};
 use smr_cloud::timers::{self, ListedTimer, TimerGroup, TimerReport, TimerRequest};
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 use smr_text::time::span;
 use smr_text::untrusted::one_line;
 

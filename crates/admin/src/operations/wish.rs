@@ -2,7 +2,7 @@
 
 use smr_cloud::apply::fulfil;
 use smr_cloud::{Deployed, Wish};
-use smr_ledger::Answer;
+use smr_offer_state::Answer;
 
 use crate::error::Error;
 use crate::operation::Operation;

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::{Deployed, Wish};
-use smr_ledger::{Answer, Role};
+use smr_offer_state::{Answer, Role};
 
 use crate::error::Error;
 use crate::operation::{Mode, Operation, Request};

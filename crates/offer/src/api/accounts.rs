@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use smr_ledger::commands::{
+use smr_offer_state::commands::{
     Account, Drain, ListAccounts, ListAudit, ListPlaces, PlaceUse, RemoveCustomer, SetCustomer,
 };
-use smr_ledger::{AuditEntry, Reason, Terms};
+use smr_offer_state::{AuditEntry, Reason, Terms};
 use smr_pack::upload;
 use smr_plan::PlaceName;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use smr_cloud::{Home, Places, Record, ServiceDir};
 use smr_crypto::IdentityKey;
-use smr_ledger::commands::{Acting, Authenticate, LEASE_MS, Note, NoteOrder};
-use smr_ledger::{Reason, Service, Sha256, Token};
+use smr_offer_state::commands::{Acting, Authenticate, LEASE_MS, Note, NoteOrder};
+use smr_offer_state::{Reason, Service, Sha256, Token};
 use tempfile::TempDir;
 
 use super::call::Call;

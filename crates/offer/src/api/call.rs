@@ -7,8 +7,8 @@ use hyper::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use hyper::http::request::Parts;
 use smr_crypto::Digest;
 use smr_gateway::unquoted;
-use smr_ledger::commands::{Acting, Action, Any, Command, Find, Recall, Repeatable, Submit};
-use smr_ledger::{Caller, Name, Operation, Plan, Reason, Refusal, Service, Token, Work};
+use smr_offer_state::commands::{Acting, Action, Any, Command, Find, Recall, Repeatable, Submit};
+use smr_offer_state::{Caller, Name, Operation, Plan, Reason, Refusal, Service, Token, Work};
 
 use super::reply::Accepted;
 use crate::documents::Error;

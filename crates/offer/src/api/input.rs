@@ -10,7 +10,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use smr_crypto::Digest;
-use smr_ledger::{Reason, Refusal};
+use smr_offer_state::{Reason, Refusal};
 use smr_text::untrusted::one_line;
 use tokio::time::timeout;
 

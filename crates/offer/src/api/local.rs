@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use smr_cloud::{Home, Places, Record, RecordStore, health, releases};
 use smr_crypto::IdentityKey;
-use smr_ledger::Role::{Deploy, Own, View};
-use smr_ledger::commands::Summary;
-use smr_ledger::{Meter, Name, Reason, Sha256, State, Status, Token};
+use smr_offer_state::Role::{Deploy, Own, View};
+use smr_offer_state::commands::Summary;
+use smr_offer_state::{Meter, Name, Reason, Sha256, State, Status, Token};
 use smr_plan::ServiceName;
 
 use super::backend::{Backend, Opened};

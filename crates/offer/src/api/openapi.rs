@@ -5,7 +5,7 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
-use smr_ledger::Name;
+use smr_offer_state::Name;
 
 use super::call::KEY_BYTES_MAX;
 use super::reply::{Json, Reply, described_json};

@@ -1,8 +1,8 @@
 //! The routes that open an operation on a service, and those that show operations.
 
 use smr_admin::operations::replace::REPLICAS_MAX;
-use smr_ledger::commands::{Cancel, FindBackup, FindOperation, ListOperations, ListPlaces};
-use smr_ledger::{Operation, Rescue, Work};
+use smr_offer_state::commands::{Cancel, FindBackup, FindOperation, ListOperations, ListPlaces};
+use smr_offer_state::{Operation, Rescue, Work};
 
 use super::call::Call;
 use super::input::{Query, within};

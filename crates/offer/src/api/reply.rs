@@ -12,7 +12,7 @@ use hyper::header::{
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Value, json};
-use smr_ledger::{Operation, Reason, Refusal};
+use smr_offer_state::{Operation, Reason, Refusal};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 

@@ -6,7 +6,7 @@ use hyper::Method;
 use hyper::body::Incoming;
 use schemars::SchemaGenerator;
 use serde_json::Value;
-use smr_ledger::Role;
+use smr_offer_state::Role;
 
 use super::backend::Backend;
 use super::call::Call;

@@ -9,7 +9,7 @@ use hyper::header::{
     X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request, StatusCode};
-use smr_ledger::{Name, Reason, Token};
+use smr_offer_state::{Name, Reason, Token};
 use tokio::sync::Semaphore;
 
 use super::backend::Backend;

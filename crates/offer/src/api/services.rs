@@ -1,7 +1,7 @@
 //! The routes that show a service as the ledger has it.
 
-use smr_ledger::commands::{ListServices, Summary};
-use smr_ledger::{Reason, Status};
+use smr_offer_state::commands::{ListServices, Summary};
+use smr_offer_state::{Reason, Status};
 
 use super::backend::Opened;
 use super::call::Call;

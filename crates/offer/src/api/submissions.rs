@@ -3,8 +3,8 @@
 use smr_cloud::Record;
 use smr_cloud::apply::change_plan;
 use smr_crypto::{Digest, PublicKey};
-use smr_ledger::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
-use smr_ledger::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
+use smr_offer_state::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
+use smr_offer_state::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
 use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint, ProgramCost};
 

@@ -1,8 +1,8 @@
 //! Tokens: 256 random bits, of which the ledger has the SHA-256.
 
 use smr_crypto::Digest;
-use smr_ledger::commands::{AddToken, ListTokens, RevokeToken};
-use smr_ledger::{Name, Role, Sha256, Token};
+use smr_offer_state::commands::{AddToken, ListTokens, RevokeToken};
+use smr_offer_state::{Name, Role, Sha256, Token};
 
 use super::call::Call;
 use super::input::{Query, within};

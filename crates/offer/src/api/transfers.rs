@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use smr_ledger::commands::{AddUpload, FindBackup, ListBackups, Note, RemoveBackup};
-use smr_ledger::{Backup, Reason};
+use smr_offer_state::commands::{AddUpload, FindBackup, ListBackups, Note, RemoveBackup};
+use smr_offer_state::{Backup, Reason};
 use tokio::fs::File;
 use tokio::time::{Instant, timeout_at};
 

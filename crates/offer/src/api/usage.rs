@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use smr_ledger::commands::ListUsage;
-use smr_ledger::{DAY_MS, DAYS_KEPT, Name, Refusal, Role, Usage};
+use smr_offer_state::commands::ListUsage;
+use smr_offer_state::{DAY_MS, DAYS_KEPT, Name, Refusal, Role, Usage};
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 

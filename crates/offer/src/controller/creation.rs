@@ -9,7 +9,7 @@ use smr_admin::operations::down::Down;
 use smr_admin::{Operation, Service as Target};
 use smr_cloud::DeployOptions;
 use smr_cloud::restore::{Backup, with_program};
-use smr_ledger::{Open, Outcome, Service, Sha256};
+use smr_offer_state::{Open, Outcome, Service, Sha256};
 use smr_pack::upload;
 use smr_plan::{Application, Blueprint};
 

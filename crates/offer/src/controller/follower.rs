@@ -6,8 +6,8 @@ use std::future::pending;
 use futures_util::future::LocalBoxFuture;
 use smr_admin::Follower;
 use smr_cloud::Progress;
-use smr_ledger::commands::{Advance, Duty};
-use smr_ledger::{Open, Work};
+use smr_offer_state::commands::{Advance, Duty};
+use smr_offer_state::{Open, Work};
 use tracing::warn;
 
 use super::Controller;

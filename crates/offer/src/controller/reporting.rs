@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use smr_cloud::{Diagnosis, Record, health};
-use smr_ledger::commands::{ListPlaces, Report, Submit};
-use smr_ledger::{State, Status, Work};
+use smr_offer_state::commands::{ListPlaces, Report, Submit};
+use smr_offer_state::{State, Status, Work};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 

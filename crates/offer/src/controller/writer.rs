@@ -4,8 +4,8 @@
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use smr_ledger::commands::{Any, Fenced};
-use smr_ledger::{Reason, Refusal};
+use smr_offer_state::commands::{Any, Fenced};
+use smr_offer_state::{Reason, Refusal};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;

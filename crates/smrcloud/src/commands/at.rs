@@ -6,7 +6,7 @@ mod submission;
 use std::process::ExitCode;
 
 use smr_admin::{Answer, Mode};
-use smr_ledger::Operation;
+use smr_offer_state::Operation;
 use ureq::http::Method;
 
 use super::{

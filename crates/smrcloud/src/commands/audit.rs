@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_ledger::{AuditEntry, Name};
+use smr_offer_state::{AuditEntry, Name};
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_ledger::Backup;
+use smr_offer_state::Backup;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use smr_ledger::commands::Account;
-use smr_ledger::{Name, Quota, Terms};
+use smr_offer_state::commands::Account;
+use smr_offer_state::{Name, Quota, Terms};
 use smr_text::units::{Kind, Quantity};
 use ureq::http::Method;
 

@@ -57,7 +57,7 @@ entry_point! {
 }
 
 fn applications() -> Applications {
-    Applications::builtin().and(Applications::of(smr_ledger::NAME, smr_ledger::Replicated::default))
+    Applications::builtin().and(Applications::of(smr_offer_state::NAME, smr_offer_state::Replicated::default))
 }
 
 /// The replica of an offered service keeps to its limits, as the pack of a confined application does.

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::Mode;
-use smr_ledger::Operation;
+use smr_offer_state::Operation;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Deserialize;
-use smr_ledger::Release;
+use smr_offer_state::Release;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use smr_ledger::{Name, Role, Token};
 use smr_offer::documents::{IssuedToken, NewToken, VALID_SECONDS};
+use smr_offer_state::{Name, Role, Token};
 use smr_text::time::utc;
 use smr_text::units::{Kind, Quantity, SECOND_MS};
 use smr_wire::Timestamp;

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use smr_admin::Answer;
 use smr_cloud::backup::check_replaceable;
 use smr_crypto::Digest;
-use smr_ledger::{Backup, Rescue};
 use smr_offer::documents::Restore;
+use smr_offer_state::{Backup, Rescue};
 use smr_os::files::Secrecy;
 use ureq::http::Method;
 

@@ -3,9 +3,9 @@
 use serde_json::json;
 use smr_admin::Answer;
 use smr_cloud::Verdict;
-use smr_ledger::commands::Summary;
-use smr_ledger::{Promise, Replica, Room, State, Status};
 use smr_offer::documents::Details;
+use smr_offer_state::commands::Summary;
+use smr_offer_state::{Promise, Replica, Room, State, Status};
 use smr_text::time::span;
 
 use super::super::size::{bytes_in_words, cores_in_words};
