@@ -7,3 +7,4 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 pub mod files;
+pub mod process;

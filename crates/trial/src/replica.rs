@@ -156,7 +156,7 @@ impl Replica {
     }
 
     pub(crate) fn process_ids(&self) -> Vec<u32> {
-        processes::family_ids(self.process.id())
+        smr_os::process::family(self.process.id())
     }
 
     pub(crate) fn application_bytes(&self) -> u64 {

@@ -21,6 +21,7 @@ use smr_node::log::LOG_FILE;
 use smr_node::running::runs;
 use smr_node::{Cause, ExitReport, monitoring, program};
 use smr_os::files::{append, private_dir};
+use smr_os::process::{Stat, State};
 
 use super::{Handle, Launch, Lifetime, Provider, ProviderError, Work, spawn};
 use crate::provider::machine::out_of_memory::Kills;
@@ -132,7 +133,7 @@ impl Processes {
         });
         // An ended process stays in the process table until its parent waits for it, so this can always be
         // read.
-        let began = stat(pid).map_or(0, |stat| stat.began);
+        let began = Stat::of(pid).map_or(0, |stat| stat.started_ticks);
         Ok(Handle::Process { pid, began, boot: boot(), dir: Some(launch.dir.clone()) })
     }
 
@@ -176,7 +177,7 @@ impl Processes {
         let started = self.started();
         let pids = all.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
         let is_orphan = |pid: &u32| {
-            stat(*pid).is_some_and(|stat| stat.parent == me && !stat.runs)
+            Stat::of(*pid).is_some_and(|stat| stat.parent == me && stat.state == State::Exited)
                 && started.iter().all(|started| started.child.id() != *pid)
         };
         for pid in pids.filter(is_orphan).filter_map(|pid| Pid::from_raw(i32::try_from(pid).ok()?)) {
@@ -221,7 +222,12 @@ pub(crate) fn works_elsewhere(handle: &Handle, dir: &Path) -> bool {
 
 pub fn this() -> Handle {
     let pid = std::process::id();
-    Handle::Process { pid, began: stat(pid).map_or(0, |stat| stat.began), boot: boot(), dir: None }
+    Handle::Process {
+        pid,
+        began: Stat::of(pid).map_or(0, |stat| stat.started_ticks),
+        boot: boot(),
+        dir: None,
+    }
 }
 
 /// A handle for a replica that was never started. No process has it.
@@ -237,26 +243,8 @@ pub(crate) fn unstarted_in(dir: PathBuf) -> Handle {
 /// Whether the process of this handle runs and is visible from here.
 pub(crate) fn is_seen(handle: &Handle) -> bool {
     let Handle::Process { pid, began, boot: then, .. } = handle else { return false };
-    *then == boot() && stat(*pid).is_some_and(|stat| stat.began == *began && stat.runs)
-}
-
-/// A process as the system lists it.
-struct Stat {
-    parent: u32,
-    /// Start time in clock ticks since boot.
-    began: u64,
-    /// Whether it still runs. A zombie does not.
-    runs: bool,
-}
-
-fn stat(pid: u32) -> Option<Stat> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The second field is a name in parentheses, which may contain any character; see proc(5).
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-    let state = fields.next()?;
-    let parent = fields.next()?.parse().ok()?;
-    let began = fields.nth(17)?.parse().ok()?;
-    Some(Stat { parent, began, runs: !matches!(state, "Z" | "X" | "x") })
+    *then == boot()
+        && Stat::of(*pid).is_some_and(|stat| stat.started_ticks == *began && stat.state != State::Exited)
 }
 
 fn boot() -> String {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use smr_os::process::{Stat, State};
 use tokio::time::Instant;
 
 use crate::trusted::CoreStatus;
@@ -36,11 +37,9 @@ impl Stall {
     }
 }
 
-/// Whether a process is stopped by a signal or a debugger. The state follows the name, which is in
-/// parentheses and may contain any character; see proc(5).
+/// Whether a process is stopped by a signal or a debugger.
 fn is_stopped(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
+    Stat::of(pid).is_some_and(|stat| stat.state == State::Stopped)
 }
 
 /// Measures for how long a trusted core has owed answers without giving any.

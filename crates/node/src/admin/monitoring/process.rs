@@ -3,8 +3,9 @@
 
 use std::fs;
 
-use rustix::param::{clock_ticks_per_second, page_size};
+use rustix::param::clock_ticks_per_second;
 use rustix::process::{Resource, getrlimit};
+use smr_os::process::Stat;
 
 use super::Exposition;
 
@@ -12,9 +13,9 @@ use super::Exposition;
 #[must_use]
 pub fn metrics() -> Exposition {
     let mut page = Exposition::default();
-    if let Some(stat) = Stat::read() {
+    if let Some(stat) = Stat::of_this_process() {
         page.counter("process_cpu_seconds_total", "Processor time of the process, in seconds.")
-            .is(stat.cpu_seconds);
+            .is(stat.cpu_us as f64 / 1e6);
         page.gauge("process_resident_memory_bytes", "Resident memory of the process, in bytes.")
             .is(stat.resident_bytes);
         page.gauge("process_virtual_memory_bytes", "Virtual memory of the process, in bytes.")
@@ -23,7 +24,8 @@ pub fn metrics() -> Exposition {
         let booted = fs::read_to_string("/proc/stat").ok().and_then(|text| boot_seconds(&text));
         if let Some(booted) = booted {
             let help = "Start of the process, in seconds since 1970.";
-            page.gauge("process_start_time_seconds", help).is(booted + stat.started_seconds);
+            page.gauge("process_start_time_seconds", help)
+                .is(booted + stat.started_ticks as f64 / clock_ticks_per_second() as f64);
         }
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
@@ -36,37 +38,6 @@ pub fn metrics() -> Exposition {
     page
 }
 
-#[derive(Clone, Copy, PartialEq, Debug)]
-struct Stat {
-    cpu_seconds: f64,
-    threads: u64,
-    /// Since the start of the machine.
-    started_seconds: f64,
-    virtual_bytes: u64,
-    resident_bytes: u64,
-}
-
-impl Stat {
-    fn read() -> Option<Stat> {
-        Stat::parse(&fs::read_to_string("/proc/self/stat").ok()?, clock_ticks_per_second(), page_size())
-    }
-
-    fn parse(text: &str, ticks_per_second: u64, page_bytes: usize) -> Option<Stat> {
-        // The second field is a name in parentheses, which may contain any character.
-        let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-        // proc(5) counts from 1, and two fields were cut off.
-        let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-        let seconds = |ticks: u64| ticks as f64 / ticks_per_second as f64;
-        Some(Stat {
-            cpu_seconds: seconds(field(14)? + field(15)?),
-            threads: field(20)?,
-            started_seconds: seconds(field(22)?),
-            virtual_bytes: field(23)?,
-            resident_bytes: field(24)? * page_bytes as u64,
-        })
-    }
-}
-
 /// The start of the machine in `/proc/stat`, in seconds since 1970.
 fn boot_seconds(text: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok())
@@ -77,17 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_of_proc_are_found_though_the_name_has_spaces_and_parentheses() {
-        let text = "7 (a) 1 (b c) S 1 7 7 0 -1 4194560 1 0 0 0 150 50 0 0 20 0 9 0 1234 4096000 25 1 1";
-        let expected = Stat {
-            cpu_seconds: 2.0,
-            threads: 9,
-            started_seconds: 12.34,
-            virtual_bytes: 4_096_000,
-            resident_bytes: 102_400,
-        };
-        assert_eq!(Stat::parse(text, 100, 4096), Some(expected));
-        assert_eq!(Stat::parse("7 (a) S 1", 100, 4096), None);
+    fn the_start_of_the_machine_is_found_among_other_lines() {
         assert_eq!(boot_seconds("cpu 1 2\nbtime 1700000000\nprocesses 4\n"), Some(1_700_000_000.0));
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use smr_app::host::tentative::{Root, SlotMode};
 use smr_app::{AnyHost, Computing, SlotRules, SlotWork};
+use smr_os::process;
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
 use smr_replica::system::SystemState;
 use smr_replica::{Event, Genesis};
@@ -216,8 +217,8 @@ impl Watched {
     fn passed(&mut self, now: Instant, commands: usize, retired: &Retired) -> Duration {
         let family = self
             .family
-            .get_or_insert_with(|| self.processes.iter().copied().flat_map(proc::family).collect());
-        let threads = family.iter().copied().flat_map(proc::threads).chain(retired.current_workers());
+            .get_or_insert_with(|| self.processes.iter().copied().flat_map(process::family).collect());
+        let threads = family.iter().copied().flat_map(process::threads).chain(retired.current_workers());
         let times = threads.filter_map(|id| Some((id, proc::times(id)?))).collect();
         self.time.step(times, now - std::mem::replace(&mut self.looked, now), commands).min(PASSED_MAX)
     }

@@ -4,13 +4,13 @@
 use std::fs;
 use std::path::Path;
 
-use crate::run::node::proc;
+use smr_os::process;
 
 /// True without a limit. A quarter of it stays free, for the state to grow.
 pub(super) fn has_room_for_copy(application: u32) -> bool {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     limit(&groups, |file| fs::read_to_string(file).ok()).is_none_or(|limit| {
-        let all = [std::process::id(), application].into_iter().flat_map(proc::family);
+        let all = [std::process::id(), application].into_iter().flat_map(process::family);
         all.filter_map(anonymous_bytes).sum::<u64>() <= limit / 4 * 3
     })
 }
