@@ -21,7 +21,7 @@ use crate::tls;
 use crate::version::ApiVersion;
 
 pub use containers::LOGS_BYTES_MAX;
-pub use meter::{Meter, ProcessorTime};
+pub use meter::Meter;
 pub use scratch::Output;
 
 /// How long an engine may take for an ordinary call.

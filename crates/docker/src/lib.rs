@@ -20,7 +20,7 @@ mod version;
 pub use address::{Address, BadAddress, Host};
 pub use container::{Container, Exit, ImageId, Network, REPLICA_LABEL, SERVICE_LABEL, State};
 pub use context::{Context, VARIABLES};
-pub use engine::{Engine, LOGS_BYTES_MAX, Meter, Output, ProcessorTime};
+pub use engine::{Engine, LOGS_BYTES_MAX, Meter, Output};
 pub use error::EngineError;
 pub use image::{
     DATA, IMAGE_BYTES_MAX, ImageError, LOADER, PROGRAM, Recipe, USER, command, is_in_base_image,

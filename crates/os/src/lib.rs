@@ -6,5 +6,6 @@
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
+pub mod cgroup;
 pub mod files;
 pub mod process;

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use smr_docker::ProcessorTime;
+use smr_os::cgroup::ProcessorTime;
 use smr_plan::{Cores, Millicores};
 
 const QUIET: Duration = Duration::from_secs(60);

@@ -4,7 +4,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use smr_crypto::PublicKey;
-use smr_docker::{Engine, ProcessorTime};
+use smr_docker::Engine;
+use smr_os::cgroup::ProcessorTime;
 use smr_plan::{Cores, Millicores, Place, PlaceKind, ServiceName};
 use tokio::time::sleep;
 

@@ -11,6 +11,7 @@ use bollard::errors::Error;
 use bollard::models::{ContainerStatsResponse, ContainerUpdateBody};
 use bollard::query_parameters::StatsOptions;
 use futures_util::{Stream, StreamExt};
+use smr_os::cgroup::ProcessorTime;
 
 use super::{CALL_MAX, Engine};
 use crate::container::MILLICORE_NS;
@@ -23,14 +24,6 @@ pub struct Meter {
     name: String,
     millicores: NonZeroU32,
     samples: Pin<Box<dyn Stream<Item = Result<ContainerStatsResponse, Error>> + Send>>,
-}
-
-/// Since the last start of a container.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ProcessorTime {
-    pub used: Duration,
-    /// In which its threads waited because of the limit.
-    pub throttled: Duration,
 }
 
 impl Engine {

@@ -2,7 +2,7 @@
 //! the files of its control groups.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
@@ -23,9 +23,7 @@ impl Memory {
         let used_bytes = bytes_of("VmRSS:", &read("/proc/self/status".as_ref())?)?;
         let of_machine = used_bytes + bytes_of("MemAvailable:", &read("/proc/meminfo".as_ref())?)?;
         let of_process = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-        let files = limit_files(&read("/proc/self/cgroup".as_ref()).unwrap_or_default());
-        // A group without a limit has the word `max`, or no such file.
-        let of_groups = files.iter().filter_map(|file| read(file)?.trim().parse().ok());
+        let of_groups = smr_os::cgroup::memory_limit_bytes();
         let limit_bytes = of_process.into_iter().flatten().chain(of_groups).fold(of_machine, u64::min);
         Some(Memory { used_bytes, limit_bytes })
     }
@@ -37,32 +35,9 @@ fn bytes_of(name: &str, text: &str) -> Option<u64> {
     line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// The files with the limits of the groups in `/proc/self/cgroup`, and of all groups above them. In a
-/// container, only the file at the root may exist.
-fn limit_files(groups: &str) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for line in groups.lines() {
-        let (root, name, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [_, "", group] => ("/sys/fs/cgroup", "memory.max", group),
-            [_, "memory", group] => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", group),
-            _ => continue,
-        };
-        let groups = Path::new(group.trim_start_matches('/')).ancestors();
-        files.extend(groups.map(|group| Path::new(root).join(group).join(name)));
-    }
-    files
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn limits_are_looked_for_in_both_versions_of_control_groups_and_in_their_parents() {
-        let expected = ["memory/a/memory.limit_in_bytes", "memory/memory.limit_in_bytes", "memory.max"];
-        let expected = expected.map(|file| Path::new("/sys/fs/cgroup").join(file));
-        assert_eq!(limit_files("5:cpu,cpuacct:/b\n4:memory:/a\n0::/\n"), expected);
-    }
 
     #[test]
     fn this_process_uses_less_than_it_can_get() {

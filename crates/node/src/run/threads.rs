@@ -10,13 +10,11 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use smr_os::cgroup;
 use smr_os::files::{self, FileError, Secrecy};
 
 const FILE: &str = "threads.json";
 const FILE_BYTES_MAX: usize = 64;
-
-/// A container has its own control group here.
-const GROUPS: &str = "/sys/fs/cgroup";
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -59,7 +57,7 @@ impl Threads {
     pub(crate) fn look(&mut self, now: Instant) -> Option<NonZeroUsize> {
         (now >= self.next_look).then(|| {
             self.next_look = now + LOOK_EVERY;
-            self.wanted(Path::new(GROUPS))
+            self.wanted(Path::new(cgroup::ROOT))
         })
     }
 
@@ -75,14 +73,8 @@ fn stated(dir: &Path) -> Option<NonZeroUsize> {
     files::read_json(&dir.join(FILE), FILE_BYTES_MAX).ok()?
 }
 
-/// The processor limit in version 2 or 1 of control groups, rounded down. A group without a limit has the
-/// quota `max` or -1.
 fn whole_cores(groups: &Path) -> Option<usize> {
-    let read = |file: &str| fs::read_to_string(groups.join(file)).ok();
-    let limit = read("cpu.max")
-        .or_else(|| Some(format!("{} {}", read("cpu/cpu.cfs_quota_us")?, read("cpu/cpu.cfs_period_us")?)))?;
-    let mut numbers = limit.split_whitespace().map(|number| number.parse::<usize>().ok());
-    numbers.next()??.checked_div(numbers.next()??)
+    Some(cgroup::limit_millicores(|file| fs::read_to_string(groups.join(file)).ok())? as usize / 1000)
 }
 
 #[cfg(test)]

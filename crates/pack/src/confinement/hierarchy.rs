@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use smr_docker::ProcessorTime;
+use smr_os::cgroup::ProcessorTime;
 use smr_plan::Millicores;
 
 /// The period of a new group in both versions.
@@ -82,17 +81,10 @@ impl Group {
 
     pub(super) fn time(&self, read: impl Fn(PathBuf) -> Option<String>) -> Option<ProcessorTime> {
         let stat = read(self.cpu.join("cpu.stat"))?;
-        let field = |name: &str| stat.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-        Some(match self.version {
-            Version::V1 => ProcessorTime {
-                used: Duration::from_nanos(read(self.cpuacct.join("cpuacct.usage"))?.trim().parse().ok()?),
-                throttled: Duration::from_nanos(field("throttled_time")?),
-            },
-            Version::V2 => ProcessorTime {
-                used: Duration::from_micros(field("usage_usec")?),
-                throttled: Duration::from_micros(field("throttled_usec")?),
-            },
-        })
+        match self.version {
+            Version::V1 => ProcessorTime::of_version_1(&stat, &read(self.cpuacct.join("cpuacct.usage"))?),
+            Version::V2 => ProcessorTime::of_version_2(&stat),
+        }
     }
 }
 

@@ -1,15 +1,11 @@
 //! The processor time and the limit of the container in which this process runs.
-//!
-//! Sources: `admin-guide/cgroup-v2` and `scheduler/sched-bwc` in <https://docs.kernel.org>.
 
 use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use smr_os::cgroup::{ProcessorTime, ROOT, limit_millicores};
 use smr_plan::Millicores;
-
-/// A container sees its own control group here.
-const ROOT: &str = "/sys/fs/cgroup";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ContainerUse {
@@ -24,23 +20,11 @@ pub(super) fn container_use() -> Option<ContainerUse> {
 }
 
 fn parse(read: &dyn Fn(&str) -> Option<String>) -> Option<ContainerUse> {
-    let number = |text: &str| text.trim().parse::<u64>().ok();
-    let field = |file, name| read(file)?.lines().find_map(|line| number(line.strip_prefix(name)?));
-    let (used, throttled, quota, period) = match read("cpu.max") {
-        Some(max) => {
-            let (quota, period) = max.split_once(' ')?;
-            let time = |name| field("cpu.stat", name).map(Duration::from_micros);
-            (time("usage_usec ")?, time("throttled_usec ")?, number(quota)?, number(period)?)
-        }
-        None => (
-            Duration::from_nanos(field("cpuacct/cpuacct.usage", "")?),
-            Duration::from_nanos(field("cpu/cpu.stat", "throttled_time ")?),
-            field("cpu/cpu.cfs_quota_us", "")?,
-            field("cpu/cpu.cfs_period_us", "")?,
-        ),
+    let ProcessorTime { used, throttled } = match read("cpu.max") {
+        Some(_) => ProcessorTime::of_version_2(&read("cpu.stat")?)?,
+        None => ProcessorTime::of_version_1(&read("cpu/cpu.stat")?, &read("cpuacct/cpuacct.usage")?)?,
     };
-    let limit = Millicores(u32::try_from(quota.checked_mul(1000)?.checked_div(period)?).ok()?);
-    Some(ContainerUse { used, throttled, limit })
+    Some(ContainerUse { used, throttled, limit: Millicores(limit_millicores(read)?) })
 }
 
 #[cfg(test)]
