@@ -141,8 +141,10 @@ fn route(address: &Address) -> Result<Route, EngineError> {
             if host.is_loopback() && !is_asked {
                 return Ok(Route::Plain(host, port));
             }
-            let config = tls::config(&directory).map_err(|tls::BadFile { file, why }| {
-                EngineError::Certificates { address: address.to_string(), file, why }
+            let config = tls::config(&directory).map_err(|unusable| EngineError::Certificates {
+                address: address.to_string(),
+                why: unusable.reason(),
+                file: unusable.file,
             })?;
             Route::Tls(host, port, config)
         }

@@ -22,9 +22,18 @@ pub struct Credentials {
 #[derive(Debug, thiserror::Error)]
 #[error("{} is no {what} in PEM: {}", file.display(), plain(why))]
 pub struct Unusable {
-    file: PathBuf,
+    /// Its path.
+    pub file: PathBuf,
     what: &'static str,
     why: String,
+}
+
+impl Unusable {
+    /// For a message that has named the file.
+    #[must_use]
+    pub fn reason(&self) -> String {
+        format!("it is no {} in PEM: {}", self.what, plain(&self.why))
+    }
 }
 
 /// The settings of a server. With `clients`, it requires a certificate from an authority in that file.
