@@ -2,6 +2,8 @@
 
 use smr_wire::Timestamp;
 
+use crate::units::DAY_MS;
+
 /// A duration, rounded down to one unit: "90 s", "3 h".
 pub fn span(ms: u64) -> String {
     let seconds = ms / 1000;
@@ -16,8 +18,13 @@ pub fn span(ms: u64) -> String {
 /// A time in UTC, as in `2026-12-27 11:30:00`.
 pub fn utc(time: Timestamp) -> String {
     let seconds = time.0 / 1000;
+    format!("{} {:02}:{:02}:{:02}", date(time), seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
+/// A day in UTC, as in `2026-12-27`. `humantime` fails for times after the year 9999.
+pub fn date(time: Timestamp) -> String {
     let leap = |year: u64| u64::from(year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 }));
-    let (mut year, mut month, mut days) = (1970, 1, seconds / 86_400);
+    let (mut year, mut month, mut days) = (1970, 1, time.0 / DAY_MS);
     while days >= 365 + leap(year) {
         (days, year) = (days - 365 - leap(year), year + 1);
     }
@@ -25,6 +32,17 @@ pub fn utc(time: Timestamp) -> String {
     while days >= lengths[month - 1] {
         (days, month) = (days - lengths[month - 1], month + 1);
     }
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{year}-{month:02}-{:02} {hour:02}:{minute:02}:{second:02}", days + 1)
+    format!("{year}-{month:02}-{:02}", days + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_count_leap_days() {
+        let dates = ["1970-01-01", "2000-02-29", "2026-12-31", "2100-03-01"];
+        assert_eq!([0, 11_016, 20_818, 47_541].map(|days| date(Timestamp(days * DAY_MS))), dates);
+        assert_eq!(utc(Timestamp(11_017 * DAY_MS - 1001)), "2000-02-29 23:59:58");
+    }
 }

@@ -5,7 +5,7 @@ mod report;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::Args;
 use smr_node::NodeStatus;
@@ -41,7 +41,8 @@ impl Calibrate {
         let parent = home.path().ancestors().find(|dir| dir.is_dir()).unwrap_or(home.path());
         let workshop = Workshop::in_dir(parent)?;
 
-        let (date, measured_from) = (today(), calibration_file::this_machine());
+        let (date, measured_from) =
+            (smr_text::time::date(smr_node::clock()), calibration_file::this_machine());
         let mut calibration = Calibration { date, measured_from, ..Calibration::default() };
         let mut failures = Vec::new();
         if description.places.is_empty() {
@@ -144,32 +145,4 @@ impl Trial {
 /// A lost line must not keep the temporary services from being removed.
 fn progress(output: Output, text: &str) {
     let _ = output.progress(&fitted(text));
-}
-
-fn today() -> String {
-    date_of(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / 86_400)
-}
-
-/// The date so many days after 1970-01-01.
-fn date_of(mut days: u64) -> String {
-    let (mut year, mut month) = (1970u32, 1);
-    loop {
-        let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-        let length = [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month - 1];
-        let Some(rest) = days.checked_sub(length) else {
-            return format!("{year}-{month:02}-{:02}", days + 1);
-        };
-        (days, year, month) = (rest, year + u32::from(month == 12), month % 12 + 1);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dates_count_leap_days() {
-        let dates = ["1970-01-01", "2000-02-29", "2026-12-31", "2100-03-01"];
-        assert_eq!([0, 11_016, 20_818, 47_541].map(date_of), dates);
-    }
 }
