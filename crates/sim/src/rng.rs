@@ -1,20 +1,17 @@
-//! The only source of randomness in a run, determined by its seed: SplitMix64 (Steele, Lea, Flood, OOPSLA
-//! 2014). It is small, fast and equal on all platforms.
+//! The only source of randomness in a run, determined by its seed. It is equal on all platforms.
+
+use smr_wire_fuzz::Dice;
 
 #[derive(Clone, Debug)]
-pub struct Rng(u64);
+pub struct Rng(Dice);
 
 impl Rng {
     pub fn new(seed: u64) -> Rng {
-        Rng(seed)
+        Rng(Dice::new(seed))
     }
 
     pub fn draw(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.draw()
     }
 
     /// A number in `low..=high`.
@@ -25,7 +22,7 @@ impl Rng {
 
     /// True with probability `per_mille` / 1000.
     pub fn chance(&mut self, per_mille: u64) -> bool {
-        self.draw() % 1000 < per_mille
+        self.0.chance(per_mille)
     }
 
     /// A random item. `items` must not be empty.
@@ -36,7 +33,7 @@ impl Rng {
 
     /// An independent generator, seeded by this one.
     pub fn fork(&mut self) -> Rng {
-        Rng(self.draw())
+        Rng::new(self.draw())
     }
 
     pub fn bytes32(&mut self) -> [u8; 32] {

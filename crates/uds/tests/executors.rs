@@ -6,8 +6,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex as StdMutex};
 use std::time::Duration;
 
-use crate::common::{Chance, Op, Program, programs, reference};
+use crate::common::{Op, Program, programs, reference};
 use smr_uds::{Config, Fault, Mutex, Scheduler, Seeded, TaskEnd, Workers, preset};
+use smr_wire_fuzz::Dice;
 
 type Log = Arc<Vec<Mutex<Vec<usize>>>>;
 type End = (usize, TaskEnd<usize>);
@@ -62,22 +63,22 @@ fn all_done(ends: &Receiver<End>, count: usize) {
     }
 }
 
-fn settings(chance: &mut Chance) -> (Config, usize, usize) {
-    if chance.below(4) == 0 {
+fn settings(dice: &mut Dice) -> (Config, usize, usize) {
+    if dice.below(4) == 0 {
         return (preset::sequential(), 1, 1000);
     }
-    let (n, s) = (1 + chance.below(3), 1 + chance.below(3));
+    let (n, s) = (1 + dice.below(3), 1 + dice.below(3));
     let config = preset::rounds(u32::try_from(n).unwrap(), u32::try_from(s).unwrap());
-    (Config { tasks_max: u32::try_from(n + chance.below(6)).unwrap(), ..config }, n, s)
+    (Config { tasks_max: u32::try_from(n + dice.below(6)).unwrap(), ..config }, n, s)
 }
 
 #[test]
 fn seeded_polling_keeps_the_orders_of_the_plain_rules() {
     for seed in 0..1000 {
-        let mut chance = Chance(seed);
-        let locks = 1 + chance.below(4);
-        let programs = programs(&mut chance, 10, locks);
-        let (config, n, s) = settings(&mut chance);
+        let mut dice = Dice::new(seed);
+        let locks = 1 + dice.below(4);
+        let programs = programs(&mut dice, 10, locks);
+        let (config, n, s) = settings(&mut dice);
         let expected = reference(&programs, locks, n, s);
         for poll_seed in [seed, seed + 1] {
             let scheduler = Scheduler::new(config).unwrap();
@@ -93,10 +94,10 @@ fn seeded_polling_keeps_the_orders_of_the_plain_rules() {
 #[test]
 fn worker_threads_keep_the_orders_of_the_plain_rules() {
     for seed in 0..60 {
-        let mut chance = Chance(1000 + seed);
-        let locks = 1 + chance.below(4);
-        let programs = programs(&mut chance, 24, locks);
-        let (config, n, s) = settings(&mut chance);
+        let mut dice = Dice::new(1000 + seed);
+        let locks = 1 + dice.below(4);
+        let programs = programs(&mut dice, 24, locks);
+        let (config, n, s) = settings(&mut dice);
         let expected = reference(&programs, locks, n, s);
         for workers in [1, 2, 4] {
             let scheduler = Scheduler::new(config).unwrap();
@@ -112,8 +113,8 @@ fn worker_threads_keep_the_orders_of_the_plain_rules() {
 
 #[test]
 fn the_number_of_workers_may_change_while_tasks_run() {
-    let mut chance = Chance(5);
-    let programs: Vec<Program> = (0..20).flat_map(|_| programs(&mut chance, 30, 3)).take(200).collect();
+    let mut dice = Dice::new(5);
+    let programs: Vec<Program> = (0..20).flat_map(|_| programs(&mut dice, 30, 3)).take(200).collect();
     let expected = reference(&programs, 3, 3, 2);
     let scheduler = Scheduler::new(preset::rounds(3, 2)).unwrap();
     let mut workers = Workers::start(&scheduler, NonZeroUsize::new(1).unwrap()).unwrap();

@@ -1,9 +1,10 @@
 //! The pure core under random interleavings of all events: steps of tasks, admissions and markers. Each lock
 //! has one order of owners, whatever the interleaving.
 
-use crate::common::{Chance, Op, Program, programs, reference};
+use crate::common::{Op, Program, programs, reference};
 use smr_uds::core::{Core, Effect, LockId, Op as Ask, Share, TaskId};
 use smr_uds::{Config, preset};
+use smr_wire_fuzz::Dice;
 
 /// Runs `programs` in a random order of events. Returns the order of owners of each lock, and the tasks that
 /// ended in a deadlock. A marker `(n, _)` stands behind the first `n` tasks of the list.
@@ -12,7 +13,7 @@ fn run(
     programs: &[Program],
     locks: usize,
     markers: &[(usize, Marker)],
-    chance: &mut Chance,
+    dice: &mut Dice,
 ) -> (Vec<Vec<usize>>, Vec<usize>) {
     let mut core = Core::new(config).unwrap();
     let mut world = World {
@@ -34,7 +35,7 @@ fn run(
         let runnable: Vec<usize> = (0..world.tasks.len()).filter(|task| world.done[*task].runs).collect();
         let listed = world.tasks.len();
         let can_list = listed < programs.len() || !markers.is_empty();
-        if can_list && core.has_room() && (runnable.is_empty() || chance.below(4) == 0) {
+        if can_list && core.has_room() && (runnable.is_empty() || dice.below(4) == 0) {
             if let Some((_, marker)) = markers.pop_if(|(place, _)| *place == listed) {
                 match marker {
                     Marker::Fill => core.fill(&mut effects),
@@ -47,7 +48,7 @@ fn run(
             }
         } else {
             assert!(!runnable.is_empty(), "nothing can happen, but {} tasks have left", world.left);
-            let task = runnable[chance.below(runnable.len())];
+            let task = runnable[dice.below(runnable.len())];
             world.step(&mut core, task, &programs[task], &mut effects);
         }
         world.note(programs, &mut effects);
@@ -146,16 +147,16 @@ impl World {
 #[test]
 fn every_interleaving_gives_the_orders_of_the_plain_rules() {
     for seed in 0..10_000 {
-        let mut chance = Chance(seed);
-        let locks = 1 + chance.below(3);
-        let programs = programs(&mut chance, 6, locks);
-        let (n, s) = (1 + chance.below(3), 1 + chance.below(3));
-        let tasks_max = u32::try_from(n + chance.below(4)).unwrap();
+        let mut dice = Dice::new(seed);
+        let locks = 1 + dice.below(3);
+        let programs = programs(&mut dice, 6, locks);
+        let (n, s) = (1 + dice.below(3), 1 + dice.below(3));
+        let tasks_max = u32::try_from(n + dice.below(4)).unwrap();
         let config =
             Config { tasks_max, ..preset::rounds(u32::try_from(n).unwrap(), u32::try_from(s).unwrap()) };
         let expected = reference(&programs, locks, n, s);
         for _ in 0..4 {
-            let (orders, deadlocked) = run(config, &programs, locks, &[], &mut chance);
+            let (orders, deadlocked) = run(config, &programs, locks, &[], &mut dice);
             assert_eq!(orders, expected, "seed {seed}, {n} primaries, {s} steps, {programs:?}");
             assert!(deadlocked.is_empty(), "seed {seed}");
         }
@@ -165,8 +166,8 @@ fn every_interleaving_gives_the_orders_of_the_plain_rules() {
 #[test]
 fn the_sequential_preset_runs_tasks_one_by_one() {
     for seed in 0..300 {
-        let mut chance = Chance(seed);
-        let programs = programs(&mut chance, 6, 3);
+        let mut dice = Dice::new(seed);
+        let programs = programs(&mut dice, 6, 3);
         let mut expected = vec![Vec::new(); 3];
         for (task, program) in programs.iter().enumerate() {
             for op in program {
@@ -175,32 +176,31 @@ fn the_sequential_preset_runs_tasks_one_by_one() {
                 }
             }
         }
-        assert_eq!(run(preset::sequential(), &programs, 3, &[], &mut chance).0, expected, "seed {seed}");
+        assert_eq!(run(preset::sequential(), &programs, 3, &[], &mut dice).0, expected, "seed {seed}");
     }
 }
 
 #[test]
 fn markers_and_changes_of_settings_among_the_tasks_keep_the_orders_equal() {
     for seed in 0..3000 {
-        let mut chance = Chance(seed);
-        let programs = programs(&mut chance, 8, 3);
-        let size = |chance: &mut Chance| u32::try_from(1 + chance.below(4)).unwrap();
+        let mut dice = Dice::new(seed);
+        let programs = programs(&mut dice, 8, 3);
+        let size = |dice: &mut Dice| u32::try_from(1 + dice.below(4)).unwrap();
         let mut markers = Vec::new();
         for place in 0..programs.len() {
-            match chance.below(4) {
+            match dice.below(4) {
                 0 => markers.push((place, Marker::Fill)),
                 1 => {
-                    let config =
-                        Config { tasks_max: 8, ..preset::rounds(size(&mut chance), size(&mut chance)) };
+                    let config = Config { tasks_max: 8, ..preset::rounds(size(&mut dice), size(&mut dice)) };
                     markers.push((place, Marker::Config(config)));
                 }
                 _ => {}
             }
         }
-        let config = Config { tasks_max: 8, ..preset::rounds(size(&mut chance), size(&mut chance)) };
-        let expected = run(config, &programs, 3, &markers, &mut chance);
+        let config = Config { tasks_max: 8, ..preset::rounds(size(&mut dice), size(&mut dice)) };
+        let expected = run(config, &programs, 3, &markers, &mut dice);
         for _ in 0..4 {
-            assert_eq!(run(config, &programs, 3, &markers, &mut chance), expected, "seed {seed}");
+            assert_eq!(run(config, &programs, 3, &markers, &mut dice), expected, "seed {seed}");
         }
         assert!(expected.1.is_empty(), "seed {seed}: locks taken in order cannot deadlock");
     }
@@ -210,11 +210,11 @@ fn markers_and_changes_of_settings_among_the_tasks_keep_the_orders_equal() {
 fn cycles_of_waits_end_the_same_tasks_in_every_interleaving() {
     let mut with_deadlock = 0;
     for seed in 0..3000 {
-        let mut chance = Chance(seed);
+        let mut dice = Dice::new(seed);
         // Locks are renamed per task, so that they are taken in different orders.
-        let mut programs = programs(&mut chance, 6, 3);
+        let mut programs = programs(&mut dice, 6, 3);
         for program in &mut programs {
-            let (shift, turn) = (chance.below(3), chance.below(2));
+            let (shift, turn) = (dice.below(3), dice.below(2));
             let rename = |lock: usize| {
                 if turn == 0 { (lock + shift) % 3 } else { (3 + shift - lock) % 3 }
             };
@@ -226,20 +226,19 @@ fn cycles_of_waits_end_the_same_tasks_in_every_interleaving() {
                 };
             }
         }
-        let (n, s) =
-            (u32::try_from(1 + chance.below(4)).unwrap(), u32::try_from(1 + chance.below(3)).unwrap());
+        let (n, s) = (u32::try_from(1 + dice.below(4)).unwrap(), u32::try_from(1 + dice.below(3)).unwrap());
         let mut markers = Vec::new();
-        if chance.below(2) == 0 {
+        if dice.below(2) == 0 {
             markers.push((
-                chance.below(programs.len()),
+                dice.below(programs.len()),
                 Marker::Config(Config { tasks_max: 8, ..preset::rounds(1, 1) }),
             ));
         }
         let config = Config { tasks_max: 8, ..preset::rounds(n, s) };
-        let expected = run(config, &programs, 3, &markers, &mut chance);
+        let expected = run(config, &programs, 3, &markers, &mut dice);
         with_deadlock += usize::from(!expected.1.is_empty());
         for _ in 0..4 {
-            let found = run(config, &programs, 3, &markers, &mut chance);
+            let found = run(config, &programs, 3, &markers, &mut dice);
             assert_eq!(found.0, expected.0, "seed {seed}, {n} primaries, {s} steps, {programs:?}");
             assert_eq!(found.1, expected.1, "seed {seed}, {n} primaries, {s} steps, {programs:?}");
         }

@@ -6,10 +6,10 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex as StdMutex};
 use std::time::Duration;
 
-use crate::common::Chance;
 use smr_uds::{
     Condvar, Config, Mutex, Order, RwLock, Scheduler, Seeded, Semaphore, Workers, preset, spawn, yield_now,
 };
+use smr_wire_fuzz::Dice;
 
 /// One step of a task. Objects are numbered: mutexes `0..3`, a read-write lock 3, a semaphore 4. Nested
 /// objects are taken in ascending order, so there is no deadlock.
@@ -41,43 +41,43 @@ enum Item {
     Config(Config),
 }
 
-fn items(chance: &mut Chance) -> Vec<Item> {
+fn items(dice: &mut Dice) -> Vec<Item> {
     let mut items = Vec::new();
-    for _ in 0..=chance.below(9) {
-        match chance.below(8) {
+    for _ in 0..=dice.below(9) {
+        match dice.below(8) {
             0 => items.push(Item::Fill),
-            1 => items.push(Item::Config(config(chance))),
+            1 => items.push(Item::Config(config(dice))),
             _ => {}
         }
-        items.push(Item::Task(program(chance)));
+        items.push(Item::Task(program(dice)));
     }
     items.push(Item::Fill);
     items
 }
 
-fn config(chance: &mut Chance) -> Config {
-    let mut number = || u32::try_from(1 + chance.below(3)).unwrap();
+fn config(dice: &mut Dice) -> Config {
+    let mut number = || u32::try_from(1 + dice.below(3)).unwrap();
     let (n, s) = (number(), number());
     if number() == 1 { preset::blocks(n, s) } else { preset::rounds(n, s) }
 }
 
-fn program(chance: &mut Chance) -> Vec<Act> {
+fn program(dice: &mut Dice) -> Vec<Act> {
     let mut acts = Vec::new();
     let mut held: Vec<usize> = Vec::new();
-    for _ in 0..chance.below(10) {
-        match chance.below(12) {
+    for _ in 0..dice.below(10) {
+        match dice.below(12) {
             0 => acts.push(Act::Yield),
-            1 => acts.push(Act::NotifyOne(chance.below(MUTEXES))),
-            2 => acts.push(Act::NotifyAll(chance.below(MUTEXES))),
+            1 => acts.push(Act::NotifyOne(dice.below(MUTEXES))),
+            2 => acts.push(Act::NotifyAll(dice.below(MUTEXES))),
             3 => acts.push(Act::Spawn),
             4 if held.len() == 1 && held[0] < MUTEXES => acts.push(Act::Wait(held[0])),
-            5..=7 if !held.is_empty() => acts.push(Act::Give(held.remove(chance.below(held.len())))),
+            5..=7 if !held.is_empty() => acts.push(Act::Give(held.remove(dice.below(held.len())))),
             _ => {
                 let first = held.iter().max().map_or(0, |highest| highest + 1);
                 if first <= SEMAPHORE {
-                    let object = first + chance.below(SEMAPHORE + 1 - first);
+                    let object = first + dice.below(SEMAPHORE + 1 - first);
                     held.push(object);
-                    acts.push(if object == TABLE && chance.below(2) == 0 {
+                    acts.push(if object == TABLE && dice.below(2) == 0 {
                         Act::Read
                     } else {
                         Act::Take(object)
@@ -497,8 +497,8 @@ fn left_behind(scheduler: &Scheduler, world: &World) -> (Vec<Vec<u64>>, usize) {
 fn seeded_polling_follows_the_plain_form() {
     let mut waiting = 0;
     for seed in 0..10_000 {
-        let mut chance = Chance(seed);
-        let (config, items) = (config(&mut chance), items(&mut chance));
+        let mut dice = Dice::new(seed);
+        let (config, items) = (config(&mut dice), items(&mut dice));
         let expected = plain::Plain::run(config, &items);
         waiting += expected.1;
         let mut trace = None;
@@ -516,8 +516,8 @@ fn seeded_polling_follows_the_plain_form() {
 #[test]
 fn workers_follow_the_plain_form() {
     for seed in 0..150 {
-        let mut chance = Chance(50_000 + seed);
-        let (config, items) = (config(&mut chance), items(&mut chance));
+        let mut dice = Dice::new(50_000 + seed);
+        let (config, items) = (config(&mut dice), items(&mut dice));
         let expected = plain::Plain::run(config, &items);
         for count in [1, 2, 4] {
             let scheduler = Scheduler::new(config).unwrap();

@@ -9,6 +9,7 @@ use smr_plan::{Blueprint, Clients};
 use smr_replica::settings::CERTIFIED_REPLIES;
 use smr_replica::{OldShares, Version};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
+use smr_wire_fuzz::Dice;
 
 use super::world::{PLACES, World, builds};
 use crate::planner::drain::tests::{at_places, name};
@@ -55,24 +56,20 @@ const LINK_LIES: &[Lie] = &[
     |status| status.peers.iter_mut().take(1).for_each(|peer| peer.connected = false),
 ];
 
-/// `SplitMix64`.
-pub(super) struct Random(pub(super) u64);
+pub(super) struct Random(Dice);
 
 impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+    pub(super) fn new(seed: u64) -> Random {
+        Random(Dice::new(seed))
     }
 
     pub(super) fn below(&mut self, count: usize) -> usize {
-        usize::try_from(self.next() % count as u64).unwrap()
+        self.0.below(count)
     }
 
     pub(super) fn key(&mut self) -> PublicKey {
         let mut key = [1; 32];
-        key[..8].copy_from_slice(&self.next().to_le_bytes());
+        key[..8].copy_from_slice(&self.0.draw().to_le_bytes());
         PublicKey(key)
     }
 }

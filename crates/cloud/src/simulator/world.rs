@@ -192,7 +192,7 @@ static ENCRYPTION: LazyLock<EncryptionKey> = LazyLock::new(|| DecryptionKey::fro
 
 impl World {
     pub(super) fn new(seed: u64, is_traced: bool) -> World {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let (groups, liars) = &GROUPS[random.below(GROUPS.len())];
         let Kind { stages, has_places, has_agents, cuts_links, is_offer } = Kind::of(seed, &mut random);
         let blueprint =

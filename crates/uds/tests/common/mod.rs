@@ -4,6 +4,8 @@
 
 use std::collections::VecDeque;
 
+use smr_wire_fuzz::Dice;
+
 /// One step of a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Op {
@@ -14,36 +16,23 @@ pub(crate) enum Op {
 
 pub(crate) type Program = Vec<Op>;
 
-/// A small random number generator: splitmix64.
-pub(crate) struct Chance(pub(crate) u64);
-
-impl Chance {
-    pub(crate) fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((z ^ (z >> 31)) % bound as u64).unwrap()
-    }
-}
-
 /// Up to `tasks` programs over `locks` locks. Nested locks are taken in ascending
 /// order and given back in any order.
-pub(crate) fn programs(chance: &mut Chance, tasks: usize, locks: usize) -> Vec<Program> {
-    (0..=chance.below(tasks)).map(|_| program(chance, locks)).collect()
+pub(crate) fn programs(dice: &mut Dice, tasks: usize, locks: usize) -> Vec<Program> {
+    (0..=dice.below(tasks)).map(|_| program(dice, locks)).collect()
 }
 
-fn program(chance: &mut Chance, locks: usize) -> Program {
+fn program(dice: &mut Dice, locks: usize) -> Program {
     let mut ops = Vec::new();
     let mut held: Vec<usize> = Vec::new();
-    for _ in 0..chance.below(9) {
-        match chance.below(4) {
-            0 => ops.push(Op::Compute(u32::try_from(chance.below(200)).unwrap())),
-            1 if !held.is_empty() => ops.push(Op::Unlock(held.remove(chance.below(held.len())))),
+    for _ in 0..dice.below(9) {
+        match dice.below(4) {
+            0 => ops.push(Op::Compute(u32::try_from(dice.below(200)).unwrap())),
+            1 if !held.is_empty() => ops.push(Op::Unlock(held.remove(dice.below(held.len())))),
             _ => {
                 let first = held.iter().max().map_or(0, |highest| highest + 1);
                 if first < locks {
-                    let lock = first + chance.below(locks - first);
+                    let lock = first + dice.below(locks - first);
                     held.push(lock);
                     ops.push(Op::Lock(lock));
                 }

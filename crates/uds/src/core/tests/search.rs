@@ -4,6 +4,8 @@
 
 use std::collections::HashSet;
 
+use smr_wire_fuzz::Dice;
+
 use super::world::{Act, Case, Event, Item, Outcome, World};
 use super::*;
 use crate::config::Blocked;
@@ -34,36 +36,23 @@ fn outcomes(case: &Case, states: usize) -> Option<HashSet<Outcome>> {
 }
 
 /// The outcome of a random order of events.
-fn drawn(case: &Case, chance: &mut Chance) -> Outcome {
+fn drawn(case: &Case, dice: &mut Dice) -> Outcome {
     let mut world = World::new(case);
     for _ in 0..20_000 {
         let events = world.events(case);
         if events.is_empty() {
             return world.outcome();
         }
-        let event: Event = events[chance.below(events.len())];
+        let event: Event = events[dice.below(events.len())];
         world.happen(case, event);
     }
     panic!("no end in sight: {case:?}");
 }
 
-/// Splitmix64.
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((z ^ (z >> 31)) % bound as u64).unwrap()
-    }
-}
-
-fn config(chance: &mut Chance) -> Config {
-    let mut n = |bound| u32::try_from(1 + chance.below(bound)).unwrap();
+fn config(dice: &mut Dice) -> Config {
+    let mut n = |bound| u32::try_from(1 + dice.below(bound)).unwrap();
     let (n, s, tasks) = (n(3), n(3), n(4));
-    let preset = match chance.below(6) {
+    let preset = match dice.below(6) {
         0 => blocks(n, s),
         1 => kendo(n),
         2 => mat(),
@@ -75,13 +64,13 @@ fn config(chance: &mut Chance) -> Config {
 }
 
 /// A random program of up to `length` acts. With `full`, it uses acts of all kinds.
-fn program(chance: &mut Chance, locks: usize, length: usize, full: bool, programs: usize) -> Vec<Act> {
+fn program(dice: &mut Dice, locks: usize, length: usize, full: bool, programs: usize) -> Vec<Act> {
     let mut acts = Vec::new();
-    for _ in 0..=chance.below(length) {
-        let lock = chance.below(locks);
-        let act = match chance.below(if full { 13 } else { 3 }) {
+    for _ in 0..=dice.below(length) {
+        let lock = dice.below(locks);
+        let act = match dice.below(if full { 13 } else { 3 }) {
             0 | 1 | 11 => Act::Lock(lock),
-            2 => Act::Unlock(chance.below(locks + usize::from(full))),
+            2 => Act::Unlock(dice.below(locks + usize::from(full))),
             3 => Act::Read(lock),
             4 => {
                 acts.push(Act::Lock(lock));
@@ -93,7 +82,7 @@ fn program(chance: &mut Chance, locks: usize, length: usize, full: bool, program
             8 => Act::Arrive,
             9 => Act::Yield,
             10 => Act::Spawn(programs),
-            _ => Act::Tick(chance.below(5) as u64),
+            _ => Act::Tick(dice.below(5) as u64),
         };
         acts.push(act);
     }
@@ -101,28 +90,28 @@ fn program(chance: &mut Chance, locks: usize, length: usize, full: bool, program
 }
 
 fn case(seed: u64, tasks: usize, length: usize, full: bool) -> Case {
-    let mut chance = Chance(seed);
-    let locks = 1 + chance.below(3);
-    let count = 1 + chance.below(tasks);
+    let mut dice = Dice::new(seed);
+    let locks = 1 + dice.below(3);
+    let count = 1 + dice.below(tasks);
     let mut programs: Vec<Vec<Act>> =
-        (0..count).map(|_| program(&mut chance, locks, length, full, count)).collect();
+        (0..count).map(|_| program(&mut dice, locks, length, full, count)).collect();
     // The program of a child spawns no further tasks.
     programs.push(vec![Act::Lock(0), Act::Yield]);
     let mut items = Vec::new();
     for task in 0..count {
         if full {
-            match chance.below(8) {
+            match dice.below(8) {
                 0 => items.push(Item::Fill),
-                1 => items.push(Item::Config(config(&mut chance))),
+                1 => items.push(Item::Config(config(&mut dice))),
                 2 => items.push(Item::Recall),
                 _ => {}
             }
         }
-        items.push(if full && chance.below(3) == 0 { Item::Restartable(task) } else { Item::Task(task) });
+        items.push(if full && dice.below(3) == 0 { Item::Restartable(task) } else { Item::Task(task) });
     }
     items.push(Item::Fill);
-    let config = config(&mut chance);
-    let permits = u32::try_from(1 + chance.below(2)).unwrap();
+    let config = config(&mut dice);
+    let permits = u32::try_from(1 + dice.below(2)).unwrap();
     Case { config, programs, items, locks, permits }
 }
 
@@ -155,10 +144,10 @@ fn extended_every_order_of_events_of_a_larger_case_has_one_outcome() {
 fn random_orders_of_events_of_larger_cases_have_one_outcome() {
     for seed in 0..20_000 {
         let case = case(seed, 7, 7, seed % 4 != 0);
-        let mut chance = Chance(seed);
-        let first = drawn(&case, &mut chance);
+        let mut dice = Dice::new(seed);
+        let first = drawn(&case, &mut dice);
         for _ in 0..4 {
-            assert_eq!(drawn(&case, &mut chance), first, "seed {seed}: {case:?}");
+            assert_eq!(drawn(&case, &mut dice), first, "seed {seed}: {case:?}");
         }
     }
 }
