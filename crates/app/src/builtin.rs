@@ -80,8 +80,8 @@ pub(crate) mod tests {
     use smr_uds::{Scheduler, Seeded, TaskEnd, preset};
     use smr_wire::{ClientId, Slot, Timestamp};
 
+    use crate::Behaviour;
     use crate::application::{Application, Context, Place};
-    use crate::behaviour::Behaviour;
     use crate::host::{
         AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork,
     };

@@ -42,26 +42,14 @@
 //! }
 //! ```
 
-pub mod application;
-mod behaviour;
 pub mod builtin;
-mod call;
-pub mod host;
-mod place;
-pub mod reply_room;
-pub mod state;
-pub mod text;
-mod timers;
 pub mod usage;
-mod writes;
 
-pub use application::declared::{self, Origin};
-pub use application::{Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable};
-pub use behaviour::Behaviour;
-pub use host::{
-    AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
-    Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,
-    SlotRules, SlotWork, Strategy, WhichCommand,
+#[doc(inline)]
+pub use smr_app_core::{
+    AnyHost, Application, Behaviour, CheckpointFailure, CommandFault, CommandOutcome, CommandResult,
+    Computing, Context, Correction, Deadlines, EventSink, Host, HostCommand, HostConfig, HostError,
+    HostEvent, LateOutcome, Origin, Place, RestoreError, Rng, Rulings, SlotRules, SlotWork, Strategy, Timer,
+    TimerError, TimerState, TimerView, Unavailable, WhichCommand, Write, application, declared, host,
+    note_failure, note_undecodable, reply_room, state, text,
 };
-pub use state::{Timer, TimerState};
-pub use writes::{Write, note_failure, note_undecodable};

@@ -202,7 +202,9 @@ fn the_modules_of_a_crate_form_no_circle() {
 
 #[test]
 fn the_files_of_the_state_and_of_the_inventory_form_no_circle() {
-    for (src, module) in [("app/src", "state"), ("app/src", "state/events"), ("cloud/src", "inventory")] {
+    for (src, module) in
+        [("app-core/src", "state"), ("app-core/src", "state/events"), ("cloud/src", "inventory")]
+    {
         let imports = Imports::inside(&crates().join(src), module);
         let circles = imports.in_circles();
         assert!(

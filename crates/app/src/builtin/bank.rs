@@ -18,8 +18,8 @@
 
 mod command;
 
+use crate::Behaviour;
 use crate::application::{Application, Context, RestoreError};
-use crate::behaviour::Behaviour;
 use crate::state::{Counter, State, Table};
 use crate::text::write_word;
 use crate::usage::{Part, Usage};

@@ -28,8 +28,8 @@ mod text_value;
 use smr_uds::Mutex;
 use smr_wire::ClientId;
 
+use crate::Behaviour;
 use crate::application::{Application, Context, RestoreError};
-use crate::behaviour::Behaviour;
 use crate::state::{Entry, Load, State, Table};
 use crate::text::{write_quoted, write_word};
 use crate::usage::{Part, Usage};

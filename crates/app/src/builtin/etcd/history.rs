@@ -57,8 +57,8 @@ impl History {
 
     /// The last change of a key, and its entry if it exists.
     pub(super) fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
-        let latest = self.keys.get(key);
-        let change = latest.filter(|it| it.is_live).and_then(|it| self.changes.get(&it.point));
+        let latest = self.keys.get_unstriped(key);
+        let change = latest.filter(|it| it.is_live).and_then(|it| self.changes.get_unstriped(&it.point));
         (latest.map(|it| it.point), change.map(|it| it.entry))
     }
 
@@ -97,7 +97,7 @@ impl History {
     /// Follows the changes of a key back to the last one before `at`.
     fn as_of(&self, mut point: Option<Point>, at: Point) -> Option<Entry> {
         loop {
-            let Change { entry, previous } = self.changes.get(&point?)?;
+            let Change { entry, previous } = self.changes.get_unstriped(&point?)?;
             if entry.modified < at {
                 return Some(entry).filter(|entry| entry.version > 0);
             }

@@ -11,7 +11,7 @@ use smr_wire::Timestamp;
 use super::command::{Command, Terms};
 use super::reply::{Leased, Page, Refusal};
 use super::{READ_BYTES, Step};
-use crate::behaviour::Behaviour;
+use crate::Behaviour;
 
 const TICK_MS: u64 = 500;
 

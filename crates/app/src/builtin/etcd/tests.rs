@@ -10,7 +10,7 @@ use smr_uds::{Seeded, preset};
 use smr_wire::Slot;
 
 use super::*;
-use crate::behaviour::Behaviour;
+use crate::Behaviour;
 use crate::host::SlotRules;
 use crate::host::timers::{TimerAction, TimerChange};
 use crate::host::{AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotWork, Strategy};

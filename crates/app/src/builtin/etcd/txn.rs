@@ -8,7 +8,7 @@ use super::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
 use super::{
     EVENT_BYTES, INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES,
 };
-use crate::behaviour::Behaviour;
+use crate::Behaviour;
 
 impl Step<'_> {
     pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {

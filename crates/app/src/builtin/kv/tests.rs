@@ -1,3 +1,5 @@
+mod hosted;
+
 use super::*;
 use crate::state::Section;
 

@@ -25,7 +25,6 @@ use smr_uds::{Fault, Seeded, Workers, preset};
 
 use super::*;
 use crate::behaviour::Behaviour;
-use crate::builtin;
 use crate::state::{Cut, Section};
 
 /// A ledger with one lock for each of four accounts. `pay FROM AMOUNT` waits for a sufficient balance; other
@@ -117,16 +116,6 @@ impl Bench {
 
     fn sequential() -> Bench {
         Bench::new(HostConfig::new(preset::sequential()))
-    }
-
-    fn kv() -> Bench {
-        let (sink, events) = collect();
-        let config = HostConfig::new(preset::sequential());
-        Bench {
-            host: builtin::find("kv").unwrap().start(config, sink).unwrap(),
-            events,
-            executor: Seeded::new(3),
-        }
     }
 
     fn run(&mut self) -> Vec<HostEvent> {

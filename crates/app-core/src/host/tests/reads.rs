@@ -4,24 +4,6 @@ use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::*;
 
-#[test]
-fn reads_at_rest_are_answered_as_in_a_slot_but_only_from_the_named_state() {
-    let mut bench = Bench::kv();
-    let reads = |bench: &Bench, slot| {
-        let answers = bench.host.read_at_rest(Slot(slot), &work(0, &["get a", "get b"]).commands);
-        answers.into_iter().map(|answer| String::from_utf8(answer).unwrap()).collect::<Vec<_>>()
-    };
-    let in_a_slot = bench.replies(1, &["put a 1", "get a", "get b"]);
-    assert_eq!(reads(&bench, 1), in_a_slot[1..]);
-    assert!(reads(&bench, 0).is_empty() && reads(&bench, 2).is_empty());
-    bench.host.execute_under(work(2, &["put b 2"]), latest()).unwrap();
-    assert!(reads(&bench, 1).is_empty() && reads(&bench, 2).is_empty(), "a command runs");
-    bench.run();
-    assert_eq!(reads(&bench, 2), ["1", "2"]);
-    let kinds = ["get a", "put a 1", "size", "get"].map(|text| bench.host.reads_at_rest(text.as_bytes()));
-    assert_eq!(kinds, [true, false, false, false]);
-}
-
 /// Reads a table of lengths, and replies with as many bytes. Decoding the length 0 panics.
 struct Shelf(crate::state::State, crate::state::Table<String, Odd>);
 

@@ -15,22 +15,6 @@ fn a_snapshot_holds_all_earlier_slots_and_no_later_one() {
 }
 
 #[test]
-fn a_restored_host_continues_like_the_one_that_gave_the_snapshot() {
-    let mut first = Bench::kv();
-    first.replies(1, &["put a 1", "put \"b c\" 2"]);
-    first.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
-    let (_, chunks) = taken(&first.run()[0]);
-    let mut second = Bench::kv();
-    second.host.restore(Slot(1), chunks);
-    assert_eq!(second.run(), [HostEvent::Restored { slot: Slot(1), result: Ok(()) }]);
-    let more = ["scan \"\" 9", "delete a", "put d"];
-    assert_eq!(second.replies(2, &more), first.replies(2, &more));
-    first.host.checkpoint(Slot(2), Strategy::Quiescent).unwrap();
-    second.host.checkpoint(Slot(2), Strategy::Quiescent).unwrap();
-    assert_eq!(first.run(), second.run());
-}
-
-#[test]
 fn after_a_failed_restore_nothing_is_executed_until_one_succeeds() {
     let mut bench = Bench::sequential();
     bench.host.restore(Slot(9), vec![Chunk::new(vec![1, 2, 3])]);
@@ -93,33 +77,21 @@ fn a_restore_may_overtake_a_state_that_is_being_taken() {
 }
 
 #[test]
-fn a_state_has_one_size_under_both_strategies_and_in_its_chunks() {
-    let put = format!("put k {}", "v".repeat(1000));
-    for (mut bench, command) in [(Bench::kv(), put.as_str()), (Bench::sequential(), "move 0 1 1")] {
-        bench.replies(1, &[command]);
-        let sizes = [Strategy::Rolling, Strategy::Quiescent].map(|strategy| {
-            bench.host.checkpoint(Slot(1), strategy).unwrap();
-            let Some(HostEvent::Checkpointed { state, .. }) = bench.run().pop() else { panic!("no state") };
-            let bytes = state.state_bytes();
-            let chunks = crate::state::Section::flat(&state.sections().unwrap());
-            assert_eq!(crate::state::state_bytes(&chunks), bytes);
-            bytes
-        });
-        assert!(sizes[0] == sizes[1] && sizes[0] > 0, "{sizes:?}");
-    }
+fn an_own_snapshot_has_one_size_under_both_strategies_and_in_its_chunks() {
+    let mut bench = Bench::sequential();
+    bench.replies(1, &["move 0 1 1"]);
+    let sizes = [Strategy::Rolling, Strategy::Quiescent].map(|strategy| {
+        bench.host.checkpoint(Slot(1), strategy).unwrap();
+        let Some(HostEvent::Checkpointed { state, .. }) = bench.run().pop() else { panic!("no state") };
+        let bytes = state.state_bytes();
+        let chunks = crate::state::Section::flat(&state.sections().unwrap());
+        assert_eq!(crate::state::state_bytes(&chunks), bytes);
+        bytes
+    });
+    assert!(sizes[0] == sizes[1] && sizes[0] > 0, "{sizes:?}");
 }
 
 #[test]
-fn growth_counts_from_the_last_snapshot_or_restore() {
-    let mut bench = Bench::kv();
-    bench.replies(1, &["put k 12345"]);
-    assert_eq!(bench.host.growth(), Some(11), "a page with a key of 1 byte and a value of 5");
-    bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
-    let Some(HostEvent::Checkpointed { state, .. }) = bench.run().pop() else { panic!("no state") };
-    bench.replies(2, &["delete k"]);
-    assert_eq!(bench.host.growth(), Some(-11));
-    bench.host.restore(Slot(1), crate::state::Section::flat(&state.sections().unwrap()));
-    bench.run();
-    bench.replies(2, &["put k 123"]);
-    assert_eq!((bench.host.growth(), Bench::sequential().host.growth()), (Some(-2), None));
+fn the_growth_of_an_own_snapshot_is_unknown() {
+    assert_eq!(Bench::sequential().host.growth(), None);
 }

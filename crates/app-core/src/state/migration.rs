@@ -17,6 +17,7 @@ use super::value::Value;
 /// called at its turn, so the program need not declare them.
 ///
 /// ```
+/// # use smr_app_core as smr_app;
 /// use smr_app::state::{Migration, State, Table};
 ///
 /// let mut state = State::new();

@@ -113,6 +113,7 @@ impl<'a, V: Value> Entry<'a, V> {
     /// count from [`Context::decided`](crate::Context::decided), which stays the same:
     ///
     /// ```
+    /// # use smr_app_core as smr_app;
     /// # use smr_app::{Context, state::Table};
     /// # async fn seat(seats: &Table<String, String>, ctx: &Context) -> &'static str {
     /// let until = ctx.decided().plus_ms(60_000);

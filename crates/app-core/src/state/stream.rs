@@ -17,6 +17,7 @@ pub const STREAMS_NEED_ATOMIC: &str = "only an atomic application may have strea
 /// Events of the type `T`, which clients get as JSON. Clones are cheap and share the stream.
 ///
 /// ```
+/// # use smr_app_core as smr_app;
 /// # use smr_app::state::{State, Stream, StreamOptions};
 /// let mut state = State::new();
 /// let orders: Stream<String> = state.stream("orders", StreamOptions::new().readable());

@@ -8,6 +8,7 @@
 //! - [`Stream`]: events for clients and workers outside.
 //!
 //! ```
+//! # use smr_app_core as smr_app;
 //! use smr_app::{Application, Context};
 //! use smr_app::state::{State, Table};
 //!

@@ -3,14 +3,6 @@
 use super::*;
 
 #[test]
-fn the_key_value_store_answers_through_the_host() {
-    let mut bench = Bench::kv();
-    assert_eq!(bench.replies(1, &["put k v w", "get k"]), ["ok", "v w"]);
-    assert_eq!(bench.replies(2, &["cas k \"v w\" x", "scan \"\" 10", "size"]), ["ok", "k x\n", "1"]);
-    assert!(bench.replies(3, &["help"])[0].starts_with("get KEY"));
-}
-
-#[test]
 fn slots_are_reported_in_order_and_empty_ones_too() {
     let mut bench = Bench::sequential();
     for slot in 1..=6 {

@@ -43,7 +43,8 @@ impl<K: Key, V: Value> View<K, V> {
     }
 
     /// The value of `key`, in a table of one stripe.
-    pub(crate) fn get<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
+    #[doc(hidden)]
+    pub fn get_unstriped<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let ([tree], key) = (&self.trees[..], key.key_bytes()) else { panic!("the table has stripes") };
         let own = self.written.as_ref().and_then(|written| written.entries.get(&*key));
         own.map_or_else(|| tree.get(&key), Option::as_deref).map(decode)

@@ -45,7 +45,8 @@ impl<T: Value> Cell<T> {
     }
 
     /// Replaces the value, in a state that no host has.
-    pub(crate) fn set_at_rest(&self, value: &T) {
+    #[doc(hidden)]
+    pub fn set_at_rest(&self, value: &T) {
         let mut trees = self.table.stripes().at_rest();
         trees[0].set(&[], &smr_wire::encode(value));
         self.table.stripes().replace(trees);

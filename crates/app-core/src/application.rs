@@ -117,6 +117,7 @@ pub trait Application: Send + Sync + 'static {
     /// log. By default, all commands do.
     ///
     /// ```
+    /// # use smr_app_core as smr_app;
     /// # use smr_app::{Application, Context, state::Table};
     /// # use smr_wire::ClientId;
     /// # struct Stock { items: Table<String, u64> }

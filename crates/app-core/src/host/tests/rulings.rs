@@ -154,31 +154,10 @@ fn woken_delayed_and_spawned_commands_store_numbers_by_the_rule_of_their_block()
 }
 
 #[test]
-fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
-    let mut bench = Bench::kv();
-    let rulings = Rulings { readers: [0, 2, 3].into(), ..Rulings::default() };
-    let commands = ["put k refused", "put k v", "get k", "delete k", "get k"];
-    bench.host.execute_under(SlotWork { rulings, ..work(1, &commands) }, latest()).unwrap();
-    let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
-    let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
-    let outcomes = vec![refused.clone(), answer("ok"), answer("v"), refused, answer("v")];
-    assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])]);
-    // By default, an application declares no command as one that only reads.
+fn by_default_no_command_runs_for_a_client_that_may_only_read() {
     let mut bench = Bench::sequential();
     let rulings = Rulings { readers: [0].into(), ..Rulings::default() };
     bench.host.execute_under(SlotWork { rulings, ..work(1, &["move 0 1 0"]) }, latest()).unwrap();
     let refused = vec![Some(CommandOutcome::Fault(CommandFault::ReadsOnly))];
     assert_eq!(plain(bench.run()), [executed(1, refused, vec![])]);
-}
-
-#[test]
-fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
-    let mut bench = Bench::kv();
-    let rules = SlotRules { over_limit: (1..=5).collect(), ..latest() };
-    let commands = ["put k v", "put k w", "cas k v w", "get k", "delete k", "get k"];
-    bench.host.execute_under(work(1, &commands), rules).unwrap();
-    let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
-    let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
-    let outcomes = vec![answer("ok"), refused.clone(), refused, answer("v"), answer("ok"), answer("(none)")];
-    assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])]);
 }
