@@ -1,8 +1,10 @@
 //! The built-in applications. To add one, write a module and its entry in [`registry`].
 
 pub mod bank;
-pub mod etcd;
 pub mod kv;
+
+#[doc(inline)]
+pub use smr_etcd_store as etcd;
 
 use crate::host::{AnyHost, BadHostConfig, EventSink, Host, HostConfig};
 use crate::usage::Usage;

@@ -10,12 +10,15 @@ pub mod scheduled;
 pub mod timers;
 
 use smr_app::application::RestoreError;
-use smr_app::builtin::etcd;
 use smr_app::state::Chunk;
 use smr_plan::Application;
 
 /// The state with which an application continues from `chunks`, although its clients may have seen later
 /// ones.
 fn after_loss(application: &Application, chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
-    if application.is_etcd() { etcd::after_loss(chunks, smr_node::clock()) } else { Ok(chunks.to_vec()) }
+    if application.is_etcd() {
+        smr_etcd_store::after_loss(chunks, smr_node::clock())
+    } else {
+        Ok(chunks.to_vec())
+    }
 }

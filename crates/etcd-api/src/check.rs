@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
-use smr_app::builtin::etcd::STEPS_MAX;
+use smr_etcd_store::STEPS_MAX;
 use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};

@@ -1,6 +1,6 @@
 //! Failures with the codes and texts of etcd. Its clients compare the texts.
 
-use smr_app::builtin::etcd::Refusal;
+use smr_etcd_store::Refusal;
 use smr_gateway::{Code, Error};
 use smr_wire::client::STATE_FULL;
 use tonic::Status;

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use smr_app::builtin::etcd::{Changes, Command, Event, PART_BYTES, Point, STREAM};
+use smr_etcd_store::{Changes, Command, Event, PART_BYTES, Point, STREAM};
 use smr_wire::stream::Start;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;

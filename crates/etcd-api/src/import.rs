@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use serde::Serialize;
-use smr_app::builtin::etcd::{Command, Entry, KEY_BYTES_MAX, Point, Terms};
+use smr_etcd_store::{Command, Entry, KEY_BYTES_MAX, Point, Terms};
 use smr_gateway::Gateway;
 use smr_proto::etcd::{
     KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Nothing, RangeRequest,

@@ -14,7 +14,7 @@ use futures_util::{StreamExt, stream};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::{Value, json};
-use smr_app::builtin::etcd::Command;
+use smr_etcd_store::Command;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 

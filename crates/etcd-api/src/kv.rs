@@ -6,7 +6,7 @@ use std::vec;
 
 use futures_util::future::BoxFuture;
 use prost::Message;
-use smr_app::builtin::etcd::{Command, Compare, Executed, Listing, Op, Put, Range, Span, Target};
+use smr_etcd_store::{Command, Compare, Executed, Listing, Op, Put, Range, Span, Target};
 use smr_proto::etcd::compare::{Field, Operand, Relation};
 use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::request_op::Request;

@@ -1,6 +1,6 @@
 //! The methods of leases. Only a revocation fails for a lease that does not exist.
 
-use smr_app::builtin::etcd::{Command, Leased, Page, Refusal, Terms};
+use smr_etcd_store::{Command, Leased, Page, Refusal, Terms};
 use smr_proto::etcd::{
     LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,

@@ -1,4 +1,4 @@
-//! etcd's v3 API, in front of a service of [`smr_app::builtin::etcd`].
+//! etcd's v3 API, in front of a service of [`smr_etcd_store`].
 //!
 //! ```text
 //!   api -> grpc | json -> methods -> kv, leases ----------------> store -> gateway

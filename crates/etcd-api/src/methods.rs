@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
-use smr_app::builtin::etcd::Command;
+use smr_etcd_store::Command;
 use smr_proto::etcd::alarm_request::Action;
 use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::{

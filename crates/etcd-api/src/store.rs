@@ -8,10 +8,8 @@ use std::time::Duration;
 use borsh::BorshDeserialize;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use smr_app::builtin::etcd::{
-    Changes, Command, Entry, Event, Listing, Point, Range, Refusal, Reply, SKEW_MAX_MS,
-};
 use smr_crypto::Digest;
+use smr_etcd_store::{Changes, Command, Entry, Event, Listing, Point, Range, Refusal, Reply, SKEW_MAX_MS};
 use smr_gateway::{Call, Code, DEADLINE, Gateway};
 use smr_proto::etcd::{Header, KeyValue};
 use smr_wire::client::ProofKind;

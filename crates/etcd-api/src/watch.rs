@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use futures_util::stream::{self, Fuse};
 use futures_util::{StreamExt, TryStreamExt};
 use prost::Message;
-use smr_app::builtin::etcd::Command;
+use smr_etcd_store::Command;
 use smr_proto::etcd::event::Kind;
 use smr_proto::etcd::watch_request::Request;
 use smr_proto::etcd::{Event, WatchRequest, WatchResponse};

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use smr_app::builtin::etcd::{Event, Span};
+use smr_etcd_store::{Event, Span};
 use smr_proto::etcd::watch_create_request::Filter;
 use smr_proto::etcd::{WatchCreateRequest, WatchResponse};
 
@@ -282,7 +282,7 @@ impl Watcher {
 
 #[cfg(test)]
 mod tests {
-    use smr_app::builtin::etcd::{Entry, Point};
+    use smr_etcd_store::{Entry, Point};
 
     use super::*;
 

@@ -340,14 +340,14 @@ impl Application {
     /// Whether it is the built-in store for the clients of etcd.
     #[must_use]
     pub fn is_etcd(&self) -> bool {
-        matches!(self, Application::Builtin(name) if name == smr_app::builtin::etcd::NAME)
+        matches!(self, Application::Builtin(name) if name == smr_etcd_store::NAME)
     }
 
     /// The setting `skew_max_ms` of its services.
     #[must_use]
     pub fn skew_max_ms(&self) -> u64 {
         let usual = smr_consensus::Config::default().skew_max_ms;
-        if self.is_etcd() { smr_app::builtin::etcd::SKEW_MAX_MS } else { usual }
+        if self.is_etcd() { smr_etcd_store::SKEW_MAX_MS } else { usual }
     }
 }
 

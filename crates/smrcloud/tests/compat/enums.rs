@@ -232,7 +232,8 @@ const _: fn(smr::text::BadWord) -> smr_app::text::BadWord = |same| same;
 const PROMISED: &[&str] = &["smr", "app", "client", "uds", "wire", "transport", "crypto", "node"];
 
 /// Sources of internal crates, each with the promised crate that re-exports them.
-const REEXPORTED: &[(&str, &str)] = &[("node", "os/src/files.rs"), ("app", "app-core/src")];
+const REEXPORTED: &[(&str, &str)] =
+    &[("node", "os/src/files.rs"), ("app", "app-core/src"), ("app", "etcd-store/src")];
 
 /// Enums that no program of a user can match. `DiskError` has no public path, and the others exist only with
 /// the feature `misbehave`, which serves tests.

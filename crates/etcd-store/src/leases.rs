@@ -6,12 +6,12 @@
 //! stalling cannot keep a lease for ever.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app_core::Behaviour;
 use smr_wire::Timestamp;
 
-use super::command::{Command, Terms};
-use super::reply::{Leased, Page, Refusal};
-use super::{READ_BYTES, Step};
-use crate::Behaviour;
+use crate::command::{Command, Terms};
+use crate::reply::{Leased, Page, Refusal};
+use crate::{READ_BYTES, Step};
 
 const TICK_MS: u64 = 500;
 
@@ -25,7 +25,7 @@ const TTL_S_MIN: i64 = 2;
 const TTL_S_MAX: i64 = 9_000_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     now_ms: u64,
     /// The agreed time of `now_ms`.
     seen: Timestamp,
@@ -43,7 +43,7 @@ impl Clock {
 }
 
 #[derive(Clone, Copy, Debug, BorshSerialize, BorshDeserialize)]
-pub(super) struct Lease {
+pub(crate) struct Lease {
     terms: Terms,
     /// On the [`Clock`].
     renewed_ms: u64,
@@ -72,7 +72,7 @@ impl Lease {
 }
 
 impl Step<'_> {
-    pub(super) async fn grant(&mut self, mut terms: Terms) -> Result<Terms, Refusal> {
+    pub(crate) async fn grant(&mut self, mut terms: Terms) -> Result<Terms, Refusal> {
         if terms.ttl_s > TTL_S_MAX {
             return Err(Refusal::TtlTooLarge);
         }
@@ -90,7 +90,7 @@ impl Step<'_> {
         Ok(terms)
     }
 
-    pub(super) async fn begin_lease(&mut self, terms: Terms) -> Terms {
+    pub(crate) async fn begin_lease(&mut self, terms: Terms) -> Terms {
         let terms = Terms { ttl_s: terms.ttl_s.clamp(TTL_S_MIN, TTL_S_MAX), ..terms };
         let lease = Lease::new(terms, self.clock());
         self.keep(lease).await;
@@ -98,7 +98,7 @@ impl Step<'_> {
     }
 
     /// The timer stays. When it is due, it finds the later end.
-    pub(super) async fn renew(&mut self, id: i64, margin_ms: u32) -> Result<Terms, Refusal> {
+    pub(crate) async fn renew(&mut self, id: i64, margin_ms: u32) -> Result<Terms, Refusal> {
         let terms = Terms { margin_ms, ..self.find(id).await?.terms };
         let lease = Lease::new(terms, self.clock());
         self.etcd.leases.insert(&id, &lease).await;
@@ -108,7 +108,7 @@ impl Step<'_> {
         Ok(terms)
     }
 
-    pub(super) async fn revoke(&mut self, id: i64) -> Result<(), Refusal> {
+    pub(crate) async fn revoke(&mut self, id: i64) -> Result<(), Refusal> {
         self.find(id).await?;
         self.etcd.leases.remove(&id).await;
         self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
@@ -119,7 +119,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    pub(super) async fn expire(&mut self, id: i64) -> Result<(), Refusal> {
+    pub(crate) async fn expire(&mut self, id: i64) -> Result<(), Refusal> {
         let (lease, clock) = (self.find(id).await?, self.clock());
         let lease = if lease.left_ms(clock) == 0 { lease.after_outages(clock) } else { lease };
         if lease.left_ms(clock) == 0 {
@@ -129,7 +129,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    pub(super) async fn tick(&mut self) {
+    pub(crate) async fn tick(&mut self) {
         if self.is_time_set_back() {
             self.head.clock.seen = self.ctx.now();
             // Timers of earlier releases have not moved with the time.
@@ -144,7 +144,7 @@ impl Step<'_> {
         }
     }
 
-    pub(super) async fn lease(&self, id: i64, keys_from: Option<Vec<u8>>) -> Result<Leased, Refusal> {
+    pub(crate) async fn lease(&self, id: i64, keys_from: Option<Vec<u8>>) -> Result<Leased, Refusal> {
         let clock = self.head.clock.at(self.ctx.now());
         let lease = self.find(id).await?.after_outages(clock);
         let mut keys = Page::default();
@@ -157,11 +157,11 @@ impl Step<'_> {
         Ok(Leased { ttl_s: lease.terms.ttl_s, left_s, keys })
     }
 
-    pub(super) async fn leases(&self, from: i64) -> Page<i64> {
+    pub(crate) async fn leases(&self, from: i64) -> Page<i64> {
         Page::of(self.etcd.leases.range(from..).await.iter().map(|(id, _)| id), &mut { READ_BYTES })
     }
 
-    pub(super) async fn has_leases(&self) -> bool {
+    pub(crate) async fn has_leases(&self) -> bool {
         self.etcd.leases.view().await.load().entries > 0
     }
 

@@ -1,8 +1,8 @@
 //! A command that is too large comes in pieces. It is executed as a whole, so it stays atomic.
 
-use super::Step;
-use super::command::Command;
-use super::reply::Refusal;
+use crate::Step;
+use crate::command::Command;
+use crate::reply::Refusal;
 
 /// Most bytes of a command in pieces. Its encoding can be longer than that of etcd's request.
 const BYTES_MAX: usize = 8 << 20;
@@ -11,7 +11,7 @@ const BYTES_MAX: usize = 8 << 20;
 const KEPT_MS: u64 = 60_000;
 
 impl Step<'_> {
-    pub(super) async fn upload(&self, id: u128, index: u16, bytes: Vec<u8>) -> Result<(), Refusal> {
+    pub(crate) async fn upload(&self, id: u128, index: u16, bytes: Vec<u8>) -> Result<(), Refusal> {
         if (usize::from(index) + 1) * bytes.len() > BYTES_MAX {
             return Err(Refusal::TooLarge);
         }
@@ -20,7 +20,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    pub(super) async fn join(&self, id: u128) -> Result<Command, Refusal> {
+    pub(crate) async fn join(&self, id: u128) -> Result<Command, Refusal> {
         let bytes = self.take_upload(id).await;
         if bytes.len() > BYTES_MAX {
             return Err(Refusal::TooLarge);
@@ -28,7 +28,7 @@ impl Step<'_> {
         Command::decode(&bytes).ok_or(Refusal::Malformed)
     }
 
-    pub(super) async fn take_upload(&self, id: u128) -> Vec<u8> {
+    pub(crate) async fn take_upload(&self, id: u128) -> Vec<u8> {
         let (pieces, mut bytes) = (Vec::from_iter(self.etcd.uploads.prefix(&(id,)).await.iter()), Vec::new());
         for (key, piece) in pieces {
             self.etcd.uploads.remove(&key).await;

@@ -1,35 +1,35 @@
 //! Reads of the keys as they were at any point that is kept.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app_core::state::View;
 
-use super::command::{Command, Range, Span};
-use super::reply::{Changes, Entry, Event, Listing, Page, Point, Refusal};
-use super::{Encoded, Head, READ_BYTES, encoded};
-use crate::state::View;
+use crate::command::{Command, Range, Span};
+use crate::reply::{Changes, Entry, Event, Listing, Page, Point, Refusal};
+use crate::{Encoded, Head, READ_BYTES, encoded};
 
 /// The last change of a key.
 #[derive(Clone, Copy, Debug, BorshSerialize, BorshDeserialize)]
-pub(super) struct Latest {
-    pub(super) point: Point,
+pub(crate) struct Latest {
+    pub(crate) point: Point,
     /// Saves a count the lookup of the change.
-    pub(super) is_live: bool,
+    pub(crate) is_live: bool,
 }
 
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
-pub(super) struct Change {
-    pub(super) entry: Entry,
+pub(crate) struct Change {
+    pub(crate) entry: Entry,
     /// Of the same key. A sweep may have deleted that change.
-    pub(super) previous: Option<Point>,
+    pub(crate) previous: Option<Point>,
 }
 
-pub(super) struct History {
-    pub(super) keys: View<Vec<u8>, Latest>,
-    pub(super) changes: View<Point, Change>,
+pub(crate) struct History {
+    pub(crate) keys: View<Vec<u8>, Latest>,
+    pub(crate) changes: View<Point, Change>,
 }
 
 impl History {
     /// Answers a range, its rest, or a request for changes or for the revision.
-    pub(super) fn answer(&self, head: &Head, command: &Command) -> Encoded {
+    pub(crate) fn answer(&self, head: &Head, command: &Command) -> Encoded {
         let mut room = READ_BYTES;
         match command {
             Command::Range(range) => {
@@ -48,7 +48,7 @@ impl History {
         }
     }
 
-    pub(super) fn list(&self, range: &Range, at: Point, room: &mut usize) -> Listing {
+    pub(crate) fn list(&self, range: &Range, at: Point, room: &mut usize) -> Listing {
         let entries = self.page(range, at, room);
         let is_whole = !entries.is_cut && (entries.items.len() as u64) < range.limit;
         let count = if is_whole { entries.items.len() } else { self.count(&range.span, at) };
@@ -56,13 +56,13 @@ impl History {
     }
 
     /// The last change of a key, and its entry if it exists.
-    pub(super) fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
+    pub(crate) fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
         let latest = self.keys.get_unstriped(key);
         let change = latest.filter(|it| it.is_live).and_then(|it| self.changes.get_unstriped(&it.point));
         (latest.map(|it| it.point), change.map(|it| it.entry))
     }
 
-    pub(super) fn entries(&self, span: &Span, at: Point) -> impl Iterator<Item = Entry> {
+    pub(crate) fn entries(&self, span: &Span, at: Point) -> impl Iterator<Item = Entry> {
         self.keys
             .range::<[u8]>(span.bounds())
             .filter_map(move |(_, latest)| self.as_of(Some(latest.point), at))
@@ -108,7 +108,7 @@ impl History {
 
 impl Head {
     /// The moment after a revision that a client names.
-    pub(super) fn after(&self, revision: i64) -> Result<Point, Refusal> {
+    pub(crate) fn after(&self, revision: i64) -> Result<Point, Refusal> {
         if revision > self.revision {
             Err(Refusal::FutureRevision)
         } else if revision < self.compacted {

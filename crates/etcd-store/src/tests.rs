@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
 use borsh::BorshDeserialize;
+use smr_app_core::Behaviour;
+use smr_app_core::host::timers::{TimerAction, TimerChange};
+use smr_app_core::host::{
+    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
+};
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Seeded, preset};
 use smr_wire::Slot;
 
 use super::*;
-use crate::Behaviour;
-use crate::host::SlotRules;
-use crate::host::timers::{TimerAction, TimerChange};
-use crate::host::{AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotWork, Strategy};
 
 struct Store {
     host: Host<Etcd>,

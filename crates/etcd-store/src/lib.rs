@@ -1,5 +1,5 @@
-//! A store with the semantics of etcd's v3 API: revisions, transactions, compaction and leases. The gateway
-//! translates that API into the [`Command`]s of this module.
+//! A store with the semantics of etcd's v3 API: revisions, transactions, compaction and leases. A gateway
+//! translates that API into the [`Command`]s of this store.
 //!
 //! ```text
 //!   keys      key ---------> its latest change           ranges walk this table
@@ -12,6 +12,8 @@
 //! the history. A compaction therefore deletes nothing for some seconds.
 //!
 //! A [`Refusal`] is an ordinary reply and undoes nothing, so each command checks before its first write.
+//!
+//! **Internal to SMRCloud** as the crate `smr-etcd-store`, and stable as `builtin::etcd` of `smr-app`.
 
 mod command;
 mod compaction;
@@ -26,11 +28,11 @@ mod uploads;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use borsh::BorshSerialize;
+use smr_app_core::application::{Application, Context, RestoreError};
+use smr_app_core::host::HostState;
+use smr_app_core::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Table};
 use smr_wire::{ClientId, Timestamp, encode};
 
-use crate::application::{Application, Context, RestoreError};
-use crate::host::HostState;
-use crate::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Table};
 pub use command::{Command, Compare, Op, Put, Range, Span, Target, Terms};
 use history::{Change, History, Latest};
 use leases::{Clock, Lease};

@@ -1,14 +1,14 @@
 //! Moves the keys of another store in, with their revisions. Clients see all of them or none.
 
-use super::command::Terms;
-use super::reply::{Entry, Point, Refusal};
-use super::{KEY_BYTES_MAX, Step};
+use crate::command::Terms;
+use crate::reply::{Entry, Point, Refusal};
+use crate::{KEY_BYTES_MAX, Step};
 
 /// Leaves room for all later revisions.
 const REVISION_MAX: i64 = 1 << 62;
 
 impl Step<'_> {
-    pub(super) async fn begin_import(&mut self) -> Result<(), Refusal> {
+    pub(crate) async fn begin_import(&mut self) -> Result<(), Refusal> {
         if self.has_leases().await
             || self.history().await.changes.load().entries > 0
             || self.head.revision > 1
@@ -19,7 +19,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    pub(super) async fn import(&mut self, entries: Vec<Entry>) -> Result<(), Refusal> {
+    pub(crate) async fn import(&mut self, entries: Vec<Entry>) -> Result<(), Refusal> {
         let mut index = self.head.imported.ok_or(Refusal::Malformed)?;
         if entries.iter().any(|entry| entry.key.len() > KEY_BYTES_MAX) {
             return Err(Refusal::TooLarge);
@@ -40,7 +40,7 @@ impl Step<'_> {
     }
 
     /// The revision of the source may have deleted keys, so watchers can begin only after it.
-    pub(super) async fn end_import(&mut self, revision: i64, leases: Vec<Terms>) -> Result<(), Refusal> {
+    pub(crate) async fn end_import(&mut self, revision: i64, leases: Vec<Terms>) -> Result<(), Refusal> {
         if self.head.imported.is_none() || !(self.head.revision..REVISION_MAX).contains(&revision) {
             return Err(Refusal::Malformed);
         }

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use borsh::{BorshDeserialize, BorshSerialize};
-
-use crate::state::{Key, KeyBytes};
+use smr_app_core::state::{Key, KeyBytes};
 
 /// The reply to each command.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -119,7 +118,7 @@ pub struct Page<T> {
 
 impl<T: BorshSerialize> Page<T> {
     /// Takes items from the `room` of a reply.
-    pub(super) fn of(all: impl IntoIterator<Item = T>, room: &mut usize) -> Page<T> {
+    pub(crate) fn of(all: impl IntoIterator<Item = T>, room: &mut usize) -> Page<T> {
         let mut items = Vec::new();
         for item in all {
             let Some(left) = room.checked_sub(smr_wire::encoded_len(&item)) else {

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::command::{Compare, Op, Put, Range, Target};
-use super::history::{Change, Latest};
-use super::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
-use super::{
+use smr_app_core::Behaviour;
+
+use crate::command::{Compare, Op, Put, Range, Target};
+use crate::history::{Change, Latest};
+use crate::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
+use crate::{
     EVENT_BYTES, INLINE_BYTES_MAX, KEY_BYTES_MAX, PART_BYTES, READ_BYTES, STEPS_MAX, Step, WRITE_BYTES,
 };
-use crate::Behaviour;
 
 impl Step<'_> {
-    pub(super) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
+    pub(crate) async fn txn(&mut self, ops: Vec<Op>) -> Result<Executed, Refusal> {
         let steps = |op: &Op| if let Op::If(compares, _) = op { 1 + compares.len() } else { 1 };
         if ops.iter().map(steps).sum::<usize>() > STEPS_MAX {
             return Err(Refusal::TooLarge);
@@ -56,13 +57,13 @@ impl Step<'_> {
     }
 
     /// Deletes a key that exists.
-    pub(super) async fn delete(&mut self, key: Vec<u8>) {
+    pub(crate) async fn delete(&mut self, key: Vec<u8>) {
         let (last, old) = self.history().await.last(&key);
         self.change(Entry { key, ..Entry::default() }, last, old).await;
     }
 
     /// Stores `entry` as the change of its key after `previous`, and returns it without a large value.
-    pub(super) async fn store(&self, mut entry: Entry, previous: Option<Point>) -> Entry {
+    pub(crate) async fn store(&self, mut entry: Entry, previous: Option<Point>) -> Entry {
         if entry.value.len() > INLINE_BYTES_MAX {
             for part in std::mem::take(&mut entry.value).chunks(PART_BYTES) {
                 self.etcd.parts.insert(&(entry.modified, entry.parts), &part.to_vec()).await;

@@ -5,7 +5,7 @@ use std::ops::{Bound, RangeBounds};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::reply::{Entry, Point};
+use crate::reply::{Entry, Point};
 
 /// The first word of each command.
 const VERB: &[u8] = b"etcd ";
@@ -105,7 +105,7 @@ impl Command {
         bytes
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<Command> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Command> {
         borsh::from_slice(bytes.strip_prefix(VERB)?).ok()
     }
 
@@ -121,14 +121,14 @@ impl Command {
     }
 
     /// Whether it only reads the history, in a time that does not grow with the store.
-    pub(super) fn is_quick(&self) -> bool {
+    pub(crate) fn is_quick(&self) -> bool {
         match self {
             Command::Range(range) => range.span.end.is_empty() && range.revision <= 0,
             _ => matches!(self, Command::Revision | Command::Changes(_)),
         }
     }
 
-    pub(super) fn frees_space(&self) -> bool {
+    pub(crate) fn frees_space(&self) -> bool {
         match self {
             Command::Txn(ops) => !ops.iter().any(|op| matches!(op, Op::Put(_))),
             Command::Compact(_) | Command::Renew { .. } | Command::Revoke(_) => true,
@@ -155,7 +155,7 @@ pub enum Op {
 }
 
 impl Op {
-    pub(super) fn writes(&self) -> bool {
+    pub(crate) fn writes(&self) -> bool {
         matches!(self, Op::Put(_) | Op::Delete(_))
     }
 }
@@ -176,7 +176,7 @@ impl Span {
         RangeBounds::<[u8]>::contains(&self.bounds(), key)
     }
 
-    pub(super) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
+    pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let end = match self.end[..] {
             [] => Bound::Included(&self.key[..]),
             [0] => Bound::Unbounded,
@@ -224,7 +224,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    pub(super) fn accepts(&self, order: Ordering) -> bool {
+    pub(crate) fn accepts(&self, order: Ordering) -> bool {
         let [less, equal, greater] = self.holds_for;
         match order {
             Ordering::Less => less,

@@ -1,9 +1,9 @@
 //! A compaction sets its mark at once. A sweep deletes the history below it later, in steps.
 
-use super::Step;
-use super::command::Command;
-use super::history::Change;
-use super::reply::{Point, Refusal};
+use crate::Step;
+use crate::command::Command;
+use crate::history::Change;
+use crate::reply::{Point, Refusal};
 
 const TIMER: &str = "sweep";
 
@@ -14,7 +14,7 @@ const GRACE_MS: u64 = 10_000;
 const STEP_CHANGES: usize = 4096;
 
 impl Step<'_> {
-    pub(super) async fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
+    pub(crate) async fn compact(&mut self, revision: i64) -> Result<(), Refusal> {
         if revision <= self.head.compacted {
             return Err(Refusal::Compacted);
         }
@@ -26,7 +26,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    pub(super) async fn sweep(&mut self) {
+    pub(crate) async fn sweep(&mut self) {
         let Some(end) = self.head.sweeps_to else { return };
         self.head.kept = self.head.kept.max(end);
         let history = self.history().await;
