@@ -16,7 +16,6 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod error;
-pub mod layout;
 mod operation;
 pub mod operations;
 mod service;

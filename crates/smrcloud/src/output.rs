@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
-pub(crate) use smr_admin::layout::{fitted, table};
+use smr_text::layout::fitted;
 use smr_text::problem::{Problem, Problems};
 use smr_text::untrusted::for_terminal;
 

@@ -3,12 +3,14 @@
 //! - Reading: [`units`] has durations and sizes, and [`numbers`] shares, rates and prices. A [`problem`] is
 //!   an error in a file, with its position and a correction.
 //! - Writing: [`words`] wraps, quotes and suggests spellings. [`time`], [`replicas`] and [`shell`] have
-//!   parts of messages. [`untrusted`] makes text from other programs safe to print.
+//!   parts of messages. [`untrusted`] makes text from other programs safe to print. [`layout`] fits lines
+//!   and tables into a terminal.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
+pub mod layout;
 pub mod numbers;
 pub mod problem;
 pub mod replicas;

@@ -6,9 +6,9 @@ use smr_cloud::problem::rescued_without;
 use smr_cloud::releases::{DryRun, rehearse};
 use smr_offer_state::Answer;
 use smr_plan::Blueprint;
+use smr_text::layout::fitted;
 
 use crate::error::Error;
-use crate::layout::fitted;
 use crate::operation::Operation;
 use crate::service::Service;
 

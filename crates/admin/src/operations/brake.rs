@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use smr_cloud::brake::{BrakeError, PauseAction, PauseReport, TimeReport, pause, set_time};
 use smr_offer_state::{Answer, Role};
 use smr_replica::orders::pause::is_verb;
+use smr_text::layout::fitted;
 use smr_text::shell::quoted;
 use smr_text::time::span;
 
 use crate::error::Error;
-use crate::layout::fitted;
 use crate::operation::{Mode, Operation, Request};
 use crate::service::Service;
 

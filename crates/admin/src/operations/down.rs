@@ -5,10 +5,10 @@ use std::time::Duration;
 use smr_cloud::provider::{Ending, Left, Remains};
 use smr_cloud::{Losses, Removed, remove};
 use smr_offer_state::Answer;
+use smr_text::layout::fitted;
 use smr_text::replicas::listed;
 
 use crate::error::Error;
-use crate::layout::fitted;
 use crate::operation::Operation;
 use crate::service::Service;
 

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use smr_cloud::releases::{self, Consent};
 use smr_cloud::{DeployError, DeployOptions, Deployed};
 use smr_offer_state::{Answer, ReleaseChoices, Role, Work};
+use smr_text::layout::fitted;
 
 use super::apply::{self, Apply, Rehearse};
 use crate::error::Error;
-use crate::layout::fitted;
 use crate::operation::{Mode, Operation, Request};
 use crate::service::Service;
 

@@ -15,9 +15,9 @@ use smr_cloud::promises::Promise;
 use smr_cloud::status::ServiceStatus;
 use smr_cloud::{BackupStatus, ServiceDir, health, scheduler};
 use smr_offer_state::{Answer, Role};
+use smr_text::layout::shaped;
 
 use crate::error::Error;
-use crate::layout::shaped;
 use crate::operation::{Mode, Operation, Request};
 use crate::service::Service;
 

@@ -4,12 +4,12 @@ use schemars::{Schema, SchemaGenerator};
 use smr_app::host::timers::{TimerAction, TimerStateKind};
 use smr_cloud::timers::{self, ListedTimer, TimerGroup, TimerReport, TimerRequest};
 use smr_offer_state::{Answer, Role};
+use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 use smr_text::untrusted::one_line;
 
 use super::inspect::OFFERED_ITEMS_MAX;
 use crate::error::Error;
-use crate::layout::{fitted, table};
 use crate::operation::{Mode, Operation, Request};
 use crate::service::Service;
 

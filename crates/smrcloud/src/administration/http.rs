@@ -12,13 +12,14 @@ use smr_admin::{Answer, AnyRequest, Mode};
 use smr_cloud::logs::Line;
 use smr_offer::documents::{self, Details, LOG_LINES_MAX, LogLine};
 use smr_offer_state::{Operation, Phase, State};
+use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 use tempfile::NamedTempFile;
 use ureq::http::Method;
 
 use super::{Administration, Logs, Releases};
 use crate::offer::{Offer, Payload, client_key_file};
-use crate::output::{Code, Output, Trouble, fitted};
+use crate::output::{Code, Output, Trouble};
 use crate::services;
 
 const POLL: Duration = Duration::from_millis(300);

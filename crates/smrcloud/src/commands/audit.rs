@@ -4,11 +4,12 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_offer_state::{AuditEntry, Name};
+use smr_text::layout::table;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use crate::offer::Offer;
-use crate::output::{Output, Trouble, table};
+use crate::output::{Output, Trouble};
 
 #[derive(Args)]
 pub(crate) struct Audit {

@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
 use smr_os::files::Secrecy;
+use smr_text::layout::fitted;
 use smr_text::replicas::listed;
 
 use crate::destination::{Destination, Target};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;
 use crate::services;
 use crate::stop::Stop;

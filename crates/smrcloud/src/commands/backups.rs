@@ -4,13 +4,14 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_offer_state::Backup;
+use smr_text::layout::table;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;
 
 use super::size::bytes_in_words;
 use crate::offer::{Offer, Payload};
-use crate::output::{Output, Trouble, table};
+use crate::output::{Output, Trouble};
 
 #[derive(Args)]
 pub(crate) struct Backups {

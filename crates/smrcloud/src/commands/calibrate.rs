@@ -11,12 +11,13 @@ use clap::Args;
 use smr_node::NodeStatus;
 use smr_plan::calibration::MeasuredApplication;
 use smr_plan::{Blueprint, Calibration, Durability, Fuzzing, Place};
+use smr_text::layout::fitted;
 
 use self::report::Report;
 use super::cost::{self, CostFlags, Workload};
 use super::scratch_service::{Load, Run, Workshop, alone, kv_blueprint};
 use super::{measure, plan};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 use crate::{calibration_file, input, services};
 
 /// With one client, no command waits for another one.

@@ -3,9 +3,10 @@
 use smr_cloud::Preparation;
 use smr_cloud::apply::{ChangePlan, Move};
 use smr_plan::PlaceName;
+use smr_text::layout::fitted;
 use smr_text::replicas::listed;
 
-use crate::output::{Output, Unwritten, fitted};
+use crate::output::{Output, Unwritten};
 
 fn of_move(Move { replica, from, to }: &Move) -> String {
     let [from, to] = [from, to].map(|place| place.as_ref().map_or("this machine", PlaceName::as_str));

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
 use smr_admin::AnyRequest;
+use smr_text::layout::fitted;
 
 use super::{Verb, listed};
 use crate::administration::{Administration, Local, not_offered};
@@ -118,7 +119,7 @@ fn groups() -> Vec<(&'static str, Vec<Command>)> {
 /// Prints the requested help, or the mistake in the `words`.
 pub(crate) fn show(error: clap::Error, words: &[OsString]) -> ExitCode {
     if !error.use_stderr() {
-        return match output::print(&output::fitted(&error.to_string())) {
+        return match output::print(&fitted(&error.to_string())) {
             Ok(()) => ExitCode::SUCCESS,
             Err(unwritten) => Output { json: false }.trouble(&unwritten.into()),
         };
@@ -128,7 +129,7 @@ pub(crate) fn show(error: clap::Error, words: &[OsString]) -> ExitCode {
     }
     let text = error.to_string();
     match error.kind() {
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => output::to_stderr(&output::fitted(&text)),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => output::to_stderr(&fitted(&text)),
         _ => output::complain(text.trim_end()),
     }
     ExitCode::from(Code::Arguments as u8)
@@ -226,7 +227,7 @@ mod tests {
         while let Some((line, command)) = commands.pop() {
             commands
                 .extend(command.get_subcommands().map(|verb| (format!("{line} {}", verb.get_name()), verb)));
-            let help = output::fitted(&refusal(&format!("help {line}")).to_string());
+            let help = fitted(&refusal(&format!("help {line}")).to_string());
             assert_eq!(help.lines().find(|line| line.chars().count() > WIDTH), None, "{line}");
         }
     }

@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use smr_offer_state::commands::Account;
 use smr_offer_state::{Name, Quota, Terms};
+use smr_text::layout::table;
 use smr_text::units::{Kind, Quantity};
 use ureq::http::Method;
 
 use super::size::{bytes_in_words, cores_in_words, millicores};
 use crate::offer::{Offer, Payload};
-use crate::output::{Output, Trouble, table};
+use crate::output::{Output, Trouble};
 
 const USUAL: Quota = Quota { services: 5, millicores: 8000, memory_bytes: 8 << 30, state_bytes: 1 << 30 };
 

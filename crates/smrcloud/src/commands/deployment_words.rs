@@ -1,9 +1,8 @@
 //! The messages of `up` and `supervise` about a deployment and its supervisor.
 
 use smr_cloud::{Departure, Event};
+use smr_text::layout::fitted;
 use smr_text::replicas::listed;
-
-use crate::output::fitted;
 
 pub(super) fn of_event(event: &Event) -> String {
     match event {

@@ -9,11 +9,12 @@ pub(crate) use smr_admin::operations::down::{STOP_TIMEOUT, words};
 use smr_admin::{Answer, Error, Mode, Operation, Service};
 use smr_cloud::{Losses, running};
 use smr_plan::{Durability, ServiceName};
+use smr_text::layout::fitted;
 use ureq::http::Method;
 
 use crate::administration::{Administration, Anywhere, Local, follow, path, show, with_fields};
 use crate::offer::{Offer, Payload};
-use crate::output::{Output, Trouble, ask, fitted};
+use crate::output::{Output, Trouble, ask};
 use crate::services;
 
 #[derive(Args)]

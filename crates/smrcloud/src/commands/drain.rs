@@ -8,10 +8,11 @@ use smr_admin::{Mode, Operation};
 use smr_cloud::apply::{drain_plan, dry_run_of};
 use smr_cloud::{DeployError, ServiceDir, Wish, abandon};
 use smr_plan::PlaceName;
+use smr_text::layout::fitted;
 
 use super::change_words;
 use crate::administration::{Local, show};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 use crate::services;
 
 #[derive(Args)]

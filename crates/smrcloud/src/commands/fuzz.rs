@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use smr_app_fuzz::{Budget, Campaign, Finding, History, News, Report, Subject};
+use smr_text::layout::fitted;
 use smr_text::shell::quoted;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::WIDTH;
@@ -17,7 +18,7 @@ use smr_text::words::WIDTH;
 use super::subject::{Builds, RuleFlags, description_in};
 use super::trial::histories_in;
 use crate::arguments::{duration, own_name};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 
 const SECONDS: Quantity =
     Quantity { kind: Kind::Duration, bare: Some(SECOND_MS), range: SECOND_MS..=DAY_MS, example: "2m" };

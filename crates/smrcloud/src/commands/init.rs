@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_plan::ServiceName;
+use smr_text::layout::fitted;
 
 use super::plan::Plan;
 use crate::output::{self, Output, Trouble};
@@ -78,7 +79,7 @@ fn describe(path: &Path, output: Output) -> Result<ExitCode, Trouble> {
 }
 
 fn ask(question: &str) -> Option<String> {
-    let line = output::ask(&format!("\n{}\n>", output::fitted(question))).ok()?;
+    let line = output::ask(&format!("\n{}\n>", fitted(question))).ok()?;
     (!line.is_empty()).then(|| line.trim().to_owned())
 }
 

@@ -8,6 +8,7 @@ use clap::Args;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_offer::documents::Identity;
+use smr_text::layout::fitted;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 
@@ -15,7 +16,7 @@ use crate::arguments::own_name;
 use crate::client_key::ClientKey;
 use crate::input;
 use crate::offer::{self, Offer, client_key_file};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 
 const TOKEN_BYTES_MAX: usize = 1 << 10;
 

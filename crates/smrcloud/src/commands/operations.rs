@@ -5,13 +5,14 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_admin::Mode;
 use smr_offer_state::Operation;
+use smr_text::layout::table;
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 use ureq::http::Method;
 
 use crate::administration::{follow, show, with_fields};
 use crate::offer::{Offer, Payload};
-use crate::output::{Output, Trouble, table};
+use crate::output::{Output, Trouble};
 
 #[derive(Args)]
 pub(crate) struct Operations {

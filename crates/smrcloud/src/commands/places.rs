@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use smr_offer::documents::{Draining, PlaceRoom};
 use smr_plan::PlaceName;
+use smr_text::layout::table;
 use smr_text::words::counted;
 use ureq::http::Method;
 
 use super::size::{bytes_in_words, cores_in_words};
 use crate::offer::{Offer, Payload};
-use crate::output::{Log, Output, Trouble, table};
+use crate::output::{Log, Output, Trouble};
 
 const POLL: Duration = Duration::from_secs(1);
 

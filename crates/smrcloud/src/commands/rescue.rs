@@ -15,13 +15,14 @@ use smr_cloud::rescue::{
 };
 use smr_os::files::{Secrecy, write_atomically};
 use smr_plan::Durability;
+use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
 
 use super::{down, plan, rescue_words, supervise, transfer_words};
 use crate::input;
-use crate::output::{Log, Output, Trouble, ask, fitted};
+use crate::output::{Log, Output, Trouble, ask};
 use crate::services;
 use crate::stop::Stop;
 

@@ -2,8 +2,7 @@
 
 use smr_cloud::rescue::statement::Statement;
 use smr_cloud::rescue::{Key, Report, Rescued};
-
-use crate::output::fitted;
+use smr_text::layout::fitted;
 
 pub(crate) fn report(report: &Report) -> String {
     fitted(&smr_cloud::rescue::words::of_report(report))

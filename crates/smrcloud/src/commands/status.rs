@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use smr_admin::layout::shaped;
 use smr_admin::operations::status;
 use smr_admin::{Answer, Mode};
 use smr_cloud::{Home, Places, RecordStore, ServiceDir, Verdict, health};
+use smr_text::layout::shaped;
 
 use crate::administration::{Administration, Anywhere, show};
 use crate::output::{Code, Output, Trouble};

@@ -5,13 +5,14 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use smr_offer::documents::{IssuedToken, NewToken, VALID_SECONDS};
 use smr_offer_state::{Name, Role, Token};
+use smr_text::layout::table;
 use smr_text::time::utc;
 use smr_text::units::{Kind, Quantity, SECOND_MS};
 use smr_wire::Timestamp;
 use ureq::http::Method;
 
 use crate::offer::{Offer, Payload};
-use crate::output::{Output, Trouble, table};
+use crate::output::{Output, Trouble};
 
 const VALID: Quantity = Quantity {
     kind: Kind::Duration,

@@ -21,6 +21,7 @@ use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
+use smr_text::layout::fitted;
 
 use super::cost::CostFlags;
 use super::plan::Planned;
@@ -31,7 +32,7 @@ use crate::administration::{Local, Terminal, show};
 use crate::arguments::own_name;
 use crate::environment;
 use crate::input::directory_of;
-use crate::output::{Log, Output, Trouble, Unwritten, fitted};
+use crate::output::{Log, Output, Trouble, Unwritten};
 use crate::services;
 
 #[derive(Args)]

@@ -5,10 +5,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_offer::documents::{UsageReport, UsageRow};
+use smr_text::layout::table;
 
 use super::size::bytes_in_words;
 use crate::offer::Offer;
-use crate::output::{self, Output, Trouble, table};
+use crate::output::{self, Output, Trouble};
 
 #[derive(Args)]
 pub(crate) struct Usage {

@@ -1,12 +1,11 @@
 //! The table of consumers, for `status` and `consumers`.
 
+use smr_text::layout::{fitted, table};
 use smr_text::time::utc;
 use smr_text::untrusted::one_line;
 use smr_wire::Timestamp;
 use smr_wire::delivery::DeliveryStatus;
 use smr_wire::stream::ConsumerStatus;
-
-use crate::layout::{fitted, table};
 
 /// `deliveries` gives those of a stream.
 pub fn render<'a>(consumers: &[ConsumerStatus], deliveries: impl Fn(&str) -> &'a [DeliveryStatus]) -> String {

@@ -9,6 +9,7 @@ use smr_crypto::Digest;
 use smr_offer::documents::Restore;
 use smr_offer_state::{Backup, Rescue};
 use smr_os::files::Secrecy;
+use smr_text::layout::fitted;
 use ureq::http::Method;
 
 use super::super::{backup, rescue, restore};
@@ -16,7 +17,7 @@ use super::{At, path, refuse_flags};
 use crate::destination::{Destination, Target};
 use crate::input;
 use crate::offer::Payload;
-use crate::output::{Channel, Output, Trouble, fitted};
+use crate::output::{Channel, Output, Trouble};
 
 impl At<'_> {
     pub(super) fn back_up(&self, arguments: &backup::Backup) -> Result<ExitCode, Trouble> {

@@ -12,6 +12,7 @@ use smr_offer_state::{Operation, Sha256};
 use smr_pack::upload::export;
 use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, lacks_cost, name_in, with_name};
 use smr_plan::{Application, Blueprint, Description, ProgramCost};
+use smr_text::layout::fitted;
 use ureq::http::Method;
 
 use super::super::cost::{self, CostFlags};
@@ -25,7 +26,7 @@ use crate::administration::{Administration, show, with_fields};
 use crate::callee::Callee;
 use crate::client_key::ClientKey;
 use crate::offer::{Payload, client_key_file};
-use crate::output::{Trouble, fitted};
+use crate::output::Trouble;
 use crate::{calibration_file, input, services};
 
 /// Cores come in powers of two, so a short measurement suffices.

@@ -5,10 +5,10 @@ use std::path::Path;
 use serde::Serialize;
 use smr_plan::{Application, Calibration, Description, ProgramCost};
 use smr_predict::capacity::{CLIENTS, CONNECTIONS, Machine};
+use smr_text::layout::fitted;
 
 use crate::arguments::own_name;
 use crate::commands::measure::WRITE;
-use crate::output::fitted;
 
 #[derive(Serialize)]
 pub(super) struct Report {

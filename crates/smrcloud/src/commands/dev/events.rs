@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 use serde::Serialize;
 use serde_json::Value;
 use smr_plan::ServiceName;
+use smr_text::layout::fitted;
 
 use crate::arguments::own_name;
-use crate::output::{Log, Output, Trouble, Unwritten, fitted};
+use crate::output::{Log, Output, Trouble, Unwritten};
 
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]

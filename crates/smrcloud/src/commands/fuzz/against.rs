@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use smr_cloud::compare::{CompareError, Compared, NotCompared, Side, compare};
 use smr_node::comparison::{Change, Comparison, ShownReply, VerbCount};
+use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_text::words::{WIDTH, counted};
 
 use crate::commands::plan;
 use crate::input::directory_of;
-use crate::output::{Code, Output, Trouble, fitted};
+use crate::output::{Code, Output, Trouble};
 use crate::stop::Stop;
 use crate::{environment, services};
 

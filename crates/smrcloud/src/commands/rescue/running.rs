@@ -5,10 +5,11 @@ use std::process::ExitCode;
 use smr_cloud::rescue::adoption::{TERM_MINUTES, adopt};
 use smr_cloud::{ServiceDir, stop_for_rescue};
 use smr_plan::{Blueprint, Durability};
+use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 
 use super::{Rescue, down};
-use crate::output::{Output, Trouble, ask, fitted};
+use crate::output::{Output, Trouble, ask};
 use crate::services;
 
 impl Rescue {

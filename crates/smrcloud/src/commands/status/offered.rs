@@ -6,12 +6,13 @@ use smr_cloud::Verdict;
 use smr_offer::documents::Details;
 use smr_offer_state::commands::Summary;
 use smr_offer_state::{Promise, Replica, Room, State, Status};
+use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 
 use super::super::size::{bytes_in_words, cores_in_words};
 use crate::administration::{path, with_fields};
 use crate::offer::Offer;
-use crate::output::{Trouble, fitted, table};
+use crate::output::Trouble;
 
 /// An older status shows that no server leads, so it says nothing about the service.
 const STATUS_MS_MAX: u64 = 60_000;

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use smr_app_fuzz::{Call, HEADER, History, Step, Subject};
+use smr_text::layout::fitted;
 
 use super::script::Action;
 use super::{Case, Failed, Verdict, scripts_in};
-use crate::output::{Output, Trouble, fitted};
+use crate::output::{Output, Trouble};
 
 /// The examples in a script or a folder, without their expectations and the directives of other tests.
 pub(crate) fn histories_in(path: &Path) -> Result<Vec<History>, Trouble> {

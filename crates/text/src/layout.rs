@@ -1,6 +1,6 @@
 //! Lines and tables that fit a terminal.
 
-use smr_text::words::{WIDTH, wrap};
+use crate::words::{WIDTH, wrap};
 
 /// Wraps long lines, but not within a command in backticks, so that it can be copied and searched for.
 #[must_use]
