@@ -1,12 +1,15 @@
 //! All operations, and the list of those that are requests.
 
 pub mod apply;
+pub mod backup;
 mod brake;
 pub mod down;
 pub mod inspect;
 mod refresh;
 pub mod rejuvenation;
 pub mod replace;
+pub mod rescue;
+pub mod restore;
 pub mod rollback;
 pub mod status;
 mod timers;

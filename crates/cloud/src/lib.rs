@@ -57,7 +57,7 @@ pub use recovery::{backup, brake, inspect, rescue, restore, scheduled, timers};
 pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;
 pub use state::error::DeployError;
-pub use state::options::{DeployOptions, Losses};
+pub use state::options::{Consent, DeployOptions, Losses, Machine, ProgramSource};
 pub use state::privacy::private_temporary;
 pub use state::record::Record;
 pub use state::record_store::{Lock, RecordStore};

@@ -168,7 +168,7 @@ async fn migrations_run_once_and_are_reversed_for_an_earlier_version() {
     assert_eq!(call(&deployed, "by a").await, "1+");
     let why = release(&site, "1").await.unchanged.unwrap();
     assert!(why.contains("lacks migration `bookings`") && why.contains("--reverse-migrations"), "{why}");
-    site.options.reverses_migrations = true;
+    site.options.consent.reverses_migrations = true;
     let deployed = release(&site, "1").await;
     assert_eq!(deployed.unchanged, None);
     assert_eq!([call(&deployed, "by a").await, call(&deployed, "").await], ["1", "a b "]);
@@ -261,7 +261,7 @@ async fn a_program_that_cannot_finish_is_replaced_only_on_request() {
     site.build("built", "2");
     let refused = deploy(&site.home, &site.blueprint, &site.options, &site.provider, |_| {}, pending()).await;
     assert!(refused.unwrap_err().help().unwrap().contains("--replace-program"));
-    site.options.replaces_program = true;
+    site.options.consent.replaces_program = true;
     assert_eq!(call(&site.up().await, "2 b").await, "booked");
     site.down().await;
 }
@@ -297,7 +297,7 @@ async fn replay_under_changed_code(mut site: Site) {
     let examined = examine(&service, &site.provider, &site.options, &choices).await.unwrap();
     let obstacle = examined.report.obstacle.expect("a rescue compares its replay too");
     assert!(obstacle.contains("`1` in slot") && obstacle.contains("--accept-replay"), "{obstacle}");
-    site.options.accepts_replay = true;
+    site.options.consent.accepts_replay = true;
     assert!(!call(&site.up().await, "").await.contains('b'));
     site.down().await;
 }

@@ -82,11 +82,10 @@ impl Server {
 
     /// The options for a service whose application is in `base`, and nowhere else.
     pub(crate) fn options(&self, base: PathBuf) -> DeployOptions {
-        DeployOptions {
-            offered_interpreters: Some(self.interpreters.clone()),
-            may_run: true,
-            ..DeployOptions::new(smr_node::program::this(), base)
-        }
+        let mut options =
+            DeployOptions { may_run: true, ..DeployOptions::new(smr_node::program::this(), base) };
+        options.machine.offered_interpreters = Some(self.interpreters.clone());
+        options
     }
 
     pub(crate) fn for_customer(&self, service: &Service, text: &str) -> String {

@@ -6,7 +6,7 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use smr_cloud::adopt::adopt;
-use smr_cloud::{DeployError, DeployOptions, Places, RecordStore, deploy, health};
+use smr_cloud::{DeployError, DeployOptions, Places, ProgramSource, RecordStore, deploy, health};
 use smr_offer_state::commands::{Blobs, Find, Load};
 use smr_offer_state::{Name, Sealed};
 use tokio::time::sleep;
@@ -51,7 +51,7 @@ pub(crate) async fn revive(server: &Server) -> Result<(), Failure> {
         adopt(&server.home, &known, None, false, &provider).await.map_err(Failure::of)?;
     }
     let (options, blueprint) = (
-        DeployOptions { keeps_program: true, ..server.options(dir.path()) },
+        DeployOptions { program: ProgramSource::Current, ..server.options(dir.path()) },
         record()?.unwrap_or(known).blueprint,
     );
     let on_progress = |progress: smr_cloud::Progress| info!("the ledger: {}", progress.words());

@@ -6,8 +6,10 @@ use std::convert::identity;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::time::Duration;
 
+use smr_admin::{Error, Follower};
 use smr_cloud::apply::change_plan;
 use smr_cloud::provider::Remains;
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
@@ -77,8 +79,7 @@ impl Attempt<'_> {
             () = self.superseded() => return Err(DeployError::Interrupted.to_string().into()),
         };
         if let Some((uploaded, blueprint)) = restored {
-            let on_progress = |progress: Progress| (self.on_progress)(&progress.words());
-            self.service.restore(uploaded, &blueprint, &program, on_progress, self.superseded()).await?;
+            self.service.restore(uploaded, &blueprint, &program, &InStatus::of(self)).await?;
             self.uploads().remove()?;
         }
         self.release(&spec, &text, &program, handed).await
@@ -172,25 +173,16 @@ impl Attempt<'_> {
         blueprint: &Blueprint,
         program: Option<&Path>,
     ) -> Result<Vec<String>, Stage> {
-        let not_started = RefCell::new(None);
-        let on_progress = |progress: Progress| {
-            (self.on_progress)(&progress.words());
-            if let Progress::NotStarted { replica, why } = progress {
-                not_started.replace(Some(format!("replica {replica} does not start: {why}")));
-            }
-        };
-        match self.service.apply(spec, blueprint, program, on_progress, self.superseded()).await {
+        let follower = InStatus::of(self);
+        match self.service.apply(spec, blueprint, program, &follower).await {
             Ok(deployed) if deployed.shortfalls().is_empty() => Ok(deployed.warnings()),
             Ok(deployed) => {
-                Err(not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n")).into())
+                Err(follower.not_started.take().unwrap_or_else(|| deployed.shortfalls().join("\n")).into())
             }
-            Err(DeployError::Weaker { why, .. }) => Err(refused(format!(
+            Err(Error::Deploy(DeployError::Weaker { why, .. })) => Err(refused(format!(
                 "the service would survive less: {why}. `may_survive_less: true` in the spec allows that"
             ))),
-            Err(DeployError::Failed { error, .. } | DeployError::NotResumed { error, .. }) => {
-                Err(words(error).into())
-            }
-            Err(error) => Err(words(error).into()),
+            Err(error) => Err(error.cause().into()),
         }
     }
 
@@ -202,6 +194,35 @@ impl Attempt<'_> {
     pub(crate) async fn superseded(&self) {
         let mut later = self.later.clone();
         let _ = later.wait_for(|later| later.metadata.generation != self.resource.metadata.generation).await;
+    }
+}
+
+/// Shows the progress of an operation in the status of its resource. A later generation cancels it.
+struct InStatus<'a> {
+    attempt: &'a Attempt<'a>,
+    not_started: RefCell<Option<String>>,
+}
+
+impl<'a> InStatus<'a> {
+    fn of(attempt: &'a Attempt<'a>) -> InStatus<'a> {
+        InStatus { attempt, not_started: RefCell::default() }
+    }
+}
+
+impl Follower for InStatus<'_> {
+    fn say(&self, line: &str) {
+        (self.attempt.on_progress)(line);
+    }
+
+    fn progress(&self, progress: Progress) {
+        self.say(&progress.words());
+        if let Progress::NotStarted { replica, why } = progress {
+            self.not_started.replace(Some(format!("replica {replica} does not start: {why}")));
+        }
+    }
+
+    fn cancelled(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
+        Box::pin(self.attempt.superseded())
     }
 }
 

@@ -1,16 +1,20 @@
-//! One service of the operator. Only this file calls the commands of `cloud` that change a service.
+//! One service of the operator. It changes only through the operations of `admin`.
 
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::path::Path;
+use std::pin::Pin;
 use std::time::Duration;
 
-use smr_cloud::apply::{apply, fulfil};
+use smr_admin::operations::apply::Apply;
+use smr_admin::operations::down::Down;
+use smr_admin::operations::restore::Restore;
+use smr_admin::{Error, Follower, Operation, Unfollowed};
 use smr_cloud::provider::Remains;
-use smr_cloud::restore::{restore, with_program};
+use smr_cloud::restore::with_program;
 use smr_cloud::{
-    DeployError, DeployOptions, Deployed, Home, Losses, Places, Progress, Record, RecordStore, ServiceDir,
-    Wish, deploy, remove, remove_unfinished,
+    DeployError, DeployOptions, Deployed, Home, Losses, Places, ProgramSource, Record, RecordStore,
+    ServiceDir, Wish, remove_unfinished,
 };
 use smr_plan::{Blueprint, ServiceName};
 use smr_wire::ReplicaId;
@@ -46,9 +50,8 @@ impl Service {
     /// operator changes no service.
     pub(crate) fn options(&self, program: Option<&Path>) -> DeployOptions {
         DeployOptions {
-            packs: Vec::from_iter(program.map(Path::to_owned)),
-            are_handed_over: program.is_some(),
-            keeps_program: program.is_none(),
+            program: program
+                .map_or(ProgramSource::Current, |file| ProgramSource::HandedOver(file.to_owned())),
             may_run: true,
             is_supervised: true,
             ..DeployOptions::new(smr_node::program::this(), self.dir.path())
@@ -60,11 +63,10 @@ impl Service {
         spec: &Spec,
         blueprint: &Blueprint,
         program: Option<&Path>,
-        on_progress: impl FnMut(Progress),
-        interrupted: impl Future<Output = ()>,
-    ) -> Result<Deployed, DeployError> {
-        let (Service { home, provider, .. }, options) = (self, self.options(program));
-        Box::pin(apply(home, blueprint, &options, provider, spec.may_survive_less, on_progress, interrupted))
+        follower: &dyn Follower,
+    ) -> Result<Deployed, Error> {
+        Apply { blueprint, allows_less: spec.may_survive_less }
+            .perform(&self.with(&self.options(program), follower))
             .await
     }
 
@@ -74,21 +76,13 @@ impl Service {
         Uploaded { backup, builds, passphrase }: Uploaded,
         blueprint: &Blueprint,
         program: &Path,
-        on_progress: impl FnMut(Progress),
-        interrupted: impl Future<Output = ()>,
+        follower: &dyn Follower,
     ) -> Result<(), String> {
-        let Service { home, provider, .. } = self;
-        let options = self.options(builds.is_empty().then_some(program));
-        let mut options = with_program(&backup, &builds, blueprint, options);
-        (options.keeps_program, options.is_restored) = (passphrase.is_some(), passphrase.is_some());
-        match &passphrase {
-            Some(passphrase) => {
-                restore(home, &backup, blueprint, &options, provider, passphrase).await.map_err(words)?;
-            }
-            None => options.initial = Some(backup.initial_state()),
-        }
-        drop(backup);
-        Box::pin(deploy(home, blueprint, &options, provider, on_progress, interrupted))
+        let options = with_program(&backup, &builds, blueprint, self.options(Some(program)));
+        let restore = Restore { backup, blueprint, passphrase: passphrase.as_deref() };
+        let options = restore.begin(&self.with(&options, follower)).await.map_err(words)?;
+        Apply { blueprint, allows_less: false }
+            .perform(&self.with(&options, follower))
             .await
             .map(drop)
             .map_err(words)
@@ -96,9 +90,8 @@ impl Service {
 
     /// Only stores the wish. The supervisor then replaces these replicas in turn.
     pub(crate) async fn replace(&self, replicas: BTreeSet<ReplicaId>) -> Result<(), String> {
-        let (wish, options) = (Wish::Replicas(replicas), self.options(None));
-        match Box::pin(fulfil(&self.dir, wish, &options, &self.provider, drop, ready(()))).await {
-            Ok(_) | Err(DeployError::ChangeInterrupted { .. }) => Ok(()),
+        match Wish::Replicas(replicas).perform(&self.with(&self.options(None), &CancelsAtOnce)).await {
+            Ok(_) | Err(Error::Deploy(DeployError::ChangeInterrupted { .. })) => Ok(()),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -113,12 +106,25 @@ impl Service {
         if !self.dir.path().exists() {
             return Ok(());
         }
-        let erases = remains == Remains::Nothing;
-        let removed =
-            remove(&self.home, self.dir.name(), &self.provider, STOP_TIMEOUT, erases, Losses::Allowed);
-        for left in Box::pin(removed).await.map_err(words)?.left {
+        let down = Down { remains, losses: Losses::Allowed, timeout: STOP_TIMEOUT };
+        for left in down.perform(&self.with(&self.options(None), &Unfollowed)).await.map_err(words)?.left {
             tracing::warn!(what = left.what, "this stays in the cluster");
         }
         Ok(())
+    }
+
+    fn with<'a>(&'a self, options: &'a DeployOptions, follower: &'a dyn Follower) -> smr_admin::Service<'a> {
+        let Service { home, dir, provider } = self;
+        smr_admin::Service { home, dir, provider, options, customer: None, follower }
+    }
+}
+
+struct CancelsAtOnce;
+
+impl Follower for CancelsAtOnce {
+    fn say(&self, _: &str) {}
+
+    fn cancelled(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
+        Box::pin(ready(()))
     }
 }

@@ -51,7 +51,6 @@ mod rehearsal;
 mod rejuvenate;
 mod releases;
 mod rescue;
-mod rescue_words;
 mod restore;
 mod rollback;
 mod scheduled_backup;

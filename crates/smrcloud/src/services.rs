@@ -31,7 +31,7 @@ pub(crate) fn places() -> Result<Places, Trouble> {
 pub(crate) fn options(base: impl Into<PathBuf>) -> Result<DeployOptions, Trouble> {
     let mut options = DeployOptions::new(std::env::current_exe().map_err(Trouble::new)?, base.into());
     if let Some(tpm) = std::env::var(TPM).ok().filter(|tpm| !tpm.is_empty()) {
-        options.tpm = tpm.parse().map_err(|error| Trouble::new(format!("{TPM}={tpm}: {error}")))?;
+        options.machine.tpm = tpm.parse().map_err(|error| Trouble::new(format!("{TPM}={tpm}: {error}")))?;
     }
     Ok(options)
 }

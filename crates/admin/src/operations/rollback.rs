@@ -4,8 +4,7 @@ use std::ops::Not;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::releases::{self, Consent};
-use smr_cloud::{DeployError, DeployOptions, Deployed};
+use smr_cloud::{Consent, DeployError, DeployOptions, Deployed, releases};
 use smr_offer_state::{Answer, ReleaseChoices, Role, Work};
 use smr_text::layout::fitted;
 
@@ -66,6 +65,7 @@ impl Rollback {
         let consent = Consent {
             accepts_unknown_collections: self.accept_unknown_collections,
             parks_timers: self.park_timers,
+            ..service.options.consent
         };
         let (options, to) =
             (DeployOptions { consent, ..service.options.clone() }, service.recalled().or(self.to));

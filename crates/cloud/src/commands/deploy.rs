@@ -45,7 +45,7 @@ use crate::state::disks::Disk;
 use crate::state::endpoints::OldEndpoints;
 use crate::state::error::{DeployError, NotConfigured};
 use crate::state::local::is_news;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::{Lock, RecordStore};
@@ -220,7 +220,7 @@ pub(crate) async fn deploy_locked(
     {
         service.keep(&noted)?;
     }
-    let before = release_list::note(&service, provider, options.rollback_to).await;
+    let before = release_list::note(&service, provider, options.program.rollback_to()).await;
     let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
     // Whether a release has begun while the replicas serve.
     let is_in_service = Cell::new(false);
@@ -281,7 +281,7 @@ pub(crate) async fn deploy_locked(
                 releases::news(&before, &after).into_iter().for_each(on_progress);
             }
             // A refused program does not run, and an earlier one cannot know the containers of later ones.
-            if unchanged.is_some() || options.rollback_to.is_some() {
+            if unchanged.is_some() || options.program.rollback_to().is_some() {
                 undeclared.clear();
             }
             let (started, rehearsal) = (started.len(), report.filter(|_| unchanged.is_none()));
@@ -362,9 +362,9 @@ async fn create(
     let described = Described::of(service, asked, options).await?;
     agents::prepare(asked, |_, _| true, provider, on_progress).await?;
     // A service that is restored or rescued keeps its scheduler.
-    let (application, blueprint) = match &options.application {
-        Some(known) => (known.clone(), asked.clone()),
-        None => {
+    let (application, blueprint) = match &options.program {
+        ProgramSource::Recovered { application, .. } => (application.clone(), asked.clone()),
+        _ => {
             let Answer { name, atomicity, warnings } = described.ask().await?;
             *program_warnings = [warnings, described.fuzz(service.home(), asked, options).await?].concat();
             (name, if options.initial.is_none() { asked.for_new_service(atomicity) } else { asked.clone() })
@@ -374,7 +374,7 @@ async fn create(
         on_progress(Progress::Chosen(blueprint.scheduler_choice()));
     }
     if counts_on_tpms(&blueprint) {
-        reach(&options.tpm).await?;
+        reach(&options.machine.tpm).await?;
     }
     service.create()?;
     service.administrator()?;

@@ -17,8 +17,7 @@ pub use crate::reconciler::rehearsal::warnings;
 use crate::reconciler::source::is_another;
 use crate::state::blueprint::is_on_disk;
 use crate::state::error::DeployError;
-pub use crate::state::options::Consent;
-use crate::state::options::DeployOptions;
+use crate::state::options::{Consent, DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -102,9 +101,9 @@ impl Rollback {
         blueprint.programs.clone_from(&target.code.programs);
         let packs: Vec<_> = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
         blueprint.is_confined |= packs.iter().any(|pack| is_confined(pack));
-        let rollback_to = Some(target.number);
-        let options =
-            DeployOptions { packs, rollback_to, reverses_migrations: true, may_run: true, ..options };
+        let program = ProgramSource::Release { packs, number: target.number };
+        let consent = Consent { reverses_migrations: true, ..options.consent };
+        let options = DeployOptions { program, consent, may_run: true, ..options };
         let is_current = target.code.contents == current.code.contents;
         Ok(Rollback { from: current.number, to: target.number, is_current, blueprint, options })
     }

@@ -118,7 +118,7 @@ impl Round<'_> {
             // Only running replicas show how a staged release has ended.
             Phase::Compare
                 if kept.staged.is_some()
-                    && (!up.options.replaces_program || kept.program.is_same(&builds)) =>
+                    && (!up.options.consent.replaces_program || kept.program.is_same(&builds)) =>
             {
                 self.start_all(up)
             }
@@ -136,7 +136,7 @@ impl Round<'_> {
                 up.enter(Phase::Rehearsed)
             }
             // An earlier version could not start with migrations that the current one has not reversed.
-            Phase::Rehearsed if up.options.replaces_program && reverses.is_none() => {
+            Phase::Rehearsed if up.options.consent.replaces_program && reverses.is_none() => {
                 self.replace_program(builds, Progress::Replacing, up)
             }
             Phase::Rehearsed => {

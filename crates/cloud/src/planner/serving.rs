@@ -37,7 +37,7 @@ impl Round<'_> {
         // Only once, because clients wait during a release.
         if !up.is_checked {
             self.push(Step::RefuseCopy(exited.clone()));
-            let replicas = self.accept_copies(up.options.trusts_copies)?;
+            let replicas = self.accept_copies(up.options.consent.trusts_copies)?;
             if !replicas.is_empty() {
                 self.report(Progress::Copies { replicas });
             }
@@ -139,7 +139,7 @@ impl Round<'_> {
         }
         let outlook =
             differing.outlook(self.record.blueprint.faults.into(), members, silent.unwrap_or_default());
-        let accepts = options.accepts_replay || options.replaces_program;
+        let accepts = options.consent.accepts_replay || options.consent.replaces_program;
         if !accepts && outlook == Outlook::Stopped {
             return Err(self.refuse(Refusal::Replay(differing)));
         }
@@ -165,7 +165,7 @@ impl Round<'_> {
             }
             Restart::Proceeds => return Ok(()),
         };
-        let (lost, losses) = (lost_disks(members), up.options.losses);
+        let (lost, losses) = (lost_disks(members), up.options.consent.losses);
         let (is_refused, rescues) = match losses {
             Losses::Refused => (!silent.is_disjoint(&lost), false),
             Losses::Allowed => (lost.len() > usize::from(blueprint.faults), is_overdue),

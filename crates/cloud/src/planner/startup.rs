@@ -28,7 +28,7 @@ use crate::inventory::{Detail, given_up};
 use crate::state::blueprint::is_on_disk;
 use crate::state::error::{DeployError, NotConfigured};
 use crate::state::local::{self, local};
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::record::Record;
 
 /// How long `up` waits until the log has its orders.
@@ -317,7 +317,7 @@ impl Round<'_> {
             return up.enter(Phase::Order);
         }
         self.record.replica_ids().for_each(|replica| self.act(replica, Action::Wake));
-        if self.wanted.runs.is_some() && up.options.keeps_program {
+        if self.wanted.runs.is_some() && up.options.program == ProgramSource::Current {
             return up.enter(Phase::Start);
         }
         up.fallback = self.fallback_to_current();

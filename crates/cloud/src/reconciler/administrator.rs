@@ -202,7 +202,7 @@ impl Executor for Administrator<'_> {
                 }
                 // This command may just have completed an interrupted release, to which a rollback returns.
                 if runs.staged.is_some() {
-                    super::release_list::note(service, provider, self.options.rollback_to).await;
+                    super::release_list::note(service, provider, self.options.program.rollback_to()).await;
                 }
             }
             Step::DeletePrograms => {

@@ -19,7 +19,7 @@ use super::source::{Images, Source, Syncing, images};
 use crate::provider::spawn;
 use crate::state::builds::Builds;
 use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
 use crate::state::rules::{changes, next_rules};
 use crate::state::service::ServiceDir;
@@ -103,7 +103,12 @@ impl Described {
             Source::all(service.home(), blueprint, options, rules).await?.into_iter().enumerate()
         {
             warnings.extend(source.warnings(current.get(build)));
-            files.push(source.into_file(&current, &options.binary, rules, dir.join(build.to_string()))?);
+            files.push(source.into_file(
+                &current,
+                &options.machine.binary,
+                rules,
+                dir.join(build.to_string()),
+            )?);
         }
         let rules_of = |packs: &[PathBuf]| Some(Pack::open(packs.first()?).ok()?.rules);
         if let Some((current, next)) = rules_of(&current).zip(rules_of(&files)) {
@@ -114,7 +119,7 @@ impl Described {
             application,
             packing,
             cache: dir.join(PACKAGES_DIR),
-            are_known: !options.packs.is_empty() && options.application.is_some(),
+            are_known: matches!(options.program, ProgramSource::Recovered { .. }),
             images: Vec::new(),
             current,
             syncing: BTreeMap::new(),

@@ -78,7 +78,7 @@ impl Described {
         options: &DeployOptions,
     ) -> Result<Vec<String>, DeployError> {
         let is_known = matches!(blueprint.application, Application::Builtin(_))
-            || !options.packs.is_empty()
+            || !options.program.packs().is_empty()
             || options.initial.is_some();
         if is_known || blueprint.fuzz == Fuzzing::Off {
             return Ok(Vec::new());
@@ -98,7 +98,7 @@ impl Described {
                 (self.shown(build), report.unwrap_or_else(|panic| Err(panic.to_string())));
             remarked.extend(report.iter().flat_map(|report| remarks(&program, report)));
             let scripts =
-                if options.offered_interpreters.is_some() { Scripts::Shown } else { Scripts::Named };
+                if options.machine.offered_interpreters.is_some() { Scripts::Shown } else { Scripts::Named };
             objected.extend(objections(&program, wanted, scripts, report));
         }
         match wanted {
@@ -141,7 +141,7 @@ impl Described {
         let sources = match blueprint.program_of(build) {
             // The words of a customer's command may name files of the server, which a script would then
             // quote.
-            _ if options.offered_interpreters.is_some() => Sources::read(base, ["."]),
+            _ if options.machine.offered_interpreters.is_some() => Sources::read(base, ["."]),
             Application::Command(it) => {
                 Sources::read(base, it.builds.get(build).into_iter().flatten().chain(&it.files))
             }

@@ -28,7 +28,7 @@ impl Administrator<'_> {
         replica: ReplicaId,
         successor: Successor,
     ) -> Result<u16, ProviderError> {
-        let (place, host) = (record.blueprint.place_of(replica.index()), self.options.host);
+        let (place, host) = (record.blueprint.place_of(replica.index()), self.options.machine.host);
         // Other replicas may be down, or may not listen yet.
         let others =
             record.replica_ids().filter(|other| *other != replica || successor == Successor::Interim);

@@ -61,7 +61,7 @@ impl Administrator<'_> {
     ) -> Result<Rehearsal, DeployError> {
         let mut sources = match self.unless_states_differ(record, self.take_checkpoint(record)).await {
             // A forced release begins with the last stable checkpoint.
-            Err(_) if self.options.replaces_program => Vec::new(),
+            Err(_) if self.options.consent.replaces_program => Vec::new(),
             taken => taken?.unwrap_or_default(),
         };
         sources.extend(record.replica_ids().map(|replica| (replica, Slot(0))));
@@ -98,7 +98,7 @@ impl Administrator<'_> {
                     break;
                 }
                 // A forced release has no way back, and another replica may have a later state.
-                if !self.options.replaces_program {
+                if !self.options.consent.replaces_program {
                     break;
                 }
             }
@@ -166,7 +166,7 @@ impl Administrator<'_> {
         let first = self.stage(handle, program, Stage::Newest { covers }, time_limit).await?;
         let Rehearsal::Reverses { migration } = &first.0 else { return Ok(first) };
         *must_reverse = true;
-        if !self.options.reverses_migrations {
+        if !self.options.consent.reverses_migrations {
             let why = format!(
                 "it lacks migration `{migration}`, which has changed the state; declare it again, or go back \
                  with `smrcloud rollback` or `--reverse-migrations`"

@@ -14,7 +14,7 @@ use smr_plan::{Application, Blueprint, Place};
 use smr_sdk_host::Rules;
 
 use crate::state::blueprint::is_on_disk;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
 use crate::state::rules::next_rules;
 use crate::state::service::ServiceDir;
@@ -40,17 +40,19 @@ impl Source {
             if blueprint.application.is_separate() {
                 confinement::check()?;
             }
-            if !options.packs.iter().all(|pack| is_confined(pack)) {
+            if !options.program.packs().iter().all(|pack| is_confined(pack)) {
                 return Err(PackError::Unconfined);
             }
         }
-        if options.are_handed_over && blueprint.application.is_separate() {
-            return options.packs.iter().map(|file| Source::handed_over(file)).collect();
+        if let ProgramSource::HandedOver(file) = &options.program
+            && blueprint.application.is_separate()
+        {
+            return Ok(vec![Source::handed_over(file)?]);
         }
-        if !options.packs.is_empty() {
-            let is_repacked = options.rollback_to.is_some() && blueprint.application.is_separate();
+        if !options.program.packs().is_empty() {
+            let is_repacked = options.program.rollback_to().is_some() && blueprint.application.is_separate();
             let source = if is_repacked { Source::Earlier } else { Source::File };
-            return Ok(options.packs.iter().cloned().map(source).collect());
+            return Ok(options.program.packs().iter().cloned().map(source).collect());
         }
         let packer = Packer {
             base: &options.base,
@@ -61,9 +63,11 @@ impl Source {
         let mut sources = Vec::new();
         for build in 0..blueprint.builds().len().max(1) {
             sources.push(match blueprint.program_of(build) {
-                Application::Builtin(_) => Source::File(options.binary.clone()),
+                Application::Builtin(_) => Source::File(options.machine.binary.clone()),
                 Application::Program(path) => Source::File(options.base.join(path)),
-                Application::Command(commands) if let Some(offered) = &options.offered_interpreters => {
+                Application::Command(commands)
+                    if let Some(offered) = &options.machine.offered_interpreters =>
+                {
                     Source::Draft(Box::new(upload::draft(&options.base, &commands, offered)?))
                 }
                 Application::Command(commands) => {
@@ -149,11 +153,11 @@ impl Syncing {
 
 /// Whether the description names other programs than those that the service runs.
 pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, options: &DeployOptions) -> bool {
-    if options.keeps_program {
+    if options.program == ProgramSource::Current {
         return false;
     }
     // A rollback also completes an interrupted one.
-    if options.rollback_to.is_some() {
+    if options.program.rollback_to().is_some() {
         return is_on_disk(blueprint);
     }
     let rules = next_rules(service, blueprint.rules);
@@ -162,7 +166,7 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     let programs = Programs::of(service);
     let Ok(Some(runs)) = programs.runs() else { return false };
     let differs = |(source, current): (&Source, Digest)| match source {
-        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.binary, rules),
+        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.machine.binary, rules),
         Source::HandedOver(pack) => !pack.is_in(&programs.path(current), rules),
         Source::File(file) | Source::Earlier(file) => digest(file).is_ok_and(|it| it != current),
     };
@@ -204,7 +208,7 @@ mod tests {
             let source = Source::all(dir.path(), &blueprint, &options, Rules::ALL).await.ok()?.remove(0);
             let pack = source.into_file(
                 &[],
-                &options.binary,
+                &options.machine.binary,
                 Rules::ALL,
                 dir.path().join(format!("{program}-{places}")),
             );

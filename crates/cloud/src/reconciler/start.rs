@@ -224,7 +224,7 @@ impl Administrator<'_> {
     ) -> Result<Launch, DeployError> {
         let (index, blueprint, programs) = (replica.index(), &record.blueprint, Programs::of(self.service));
         let place = blueprint.place_of(index);
-        let (listen, advertised) = listen(self.options.host, place, port);
+        let (listen, advertised) = listen(self.options.machine.host, place, port);
         let runs = programs.runs()?.ok_or_else(|| DeployError::NoProgram { name: blueprint.name.clone() })?;
         let cores = cores_here();
         let kind = record.needed_core();
@@ -242,7 +242,7 @@ impl Administrator<'_> {
             lifetime: self.options.lifetime,
             // Trusted cores run in processes of their own if the protocol relies on them.
             core: if kind == CoreKind::InProcess { BackingName::InProcess } else { BackingName::Process },
-            tpm: (kind == CoreKind::Tpm).then(|| self.options.tpm.clone()),
+            tpm: (kind == CoreKind::Tpm).then(|| self.options.machine.tpm.clone()),
             local: local(record),
             spot: spot(record, index, before),
             right: if runs.replaces { Right::All } else { Right::Released },

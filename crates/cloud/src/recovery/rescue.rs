@@ -254,7 +254,7 @@ pub async fn examine(
     };
     let draft = Draft(service.rescued().join("draft"));
     let upgraded = match choices.log == Log::Stalled && blueprint.application.is_separate() {
-        true => upgrade::repacked(&Programs::of(service), &options.binary, &draft.0)?,
+        true => upgrade::repacked(&Programs::of(service), &options.machine.binary, &draft.0)?,
         false => None,
     };
     let state = if report.judgement.is_needed {

@@ -34,7 +34,7 @@ use crate::recovery::placement;
 use crate::state::blueprint::needed;
 use crate::state::builds::Runs;
 use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -87,8 +87,8 @@ pub fn with_program(
     if builds.iter().enumerate().all(is_there) {
         return options;
     }
-    let application = Some(backup.genesis.application.clone());
-    DeployOptions { packs: builds.iter().map(Build::path).collect(), application, ..options }
+    let (packs, application) = (builds.iter().map(Build::path).collect(), backup.genesis.application.clone());
+    DeployOptions { program: ProgramSource::Recovered { packs, application }, ..options }
 }
 
 /// Creates the files of the old service under the name in `blueprint`, as if it was stopped with the state
@@ -149,7 +149,7 @@ pub async fn restore(
 
 /// Names the backup, the places and the program.
 fn request(backup: &Backup, blueprint: &Blueprint, options: &DeployOptions) -> Digest {
-    let packs = Vec::from_iter(options.packs.iter().map(|pack| digest(pack).ok()));
+    let packs = Vec::from_iter(options.program.packs().iter().map(|pack| digest(pack).ok()));
     let arguments = (&backup.contents, &blueprint.places, &blueprint.application, packs);
     Digest::of_value("SMRCLOUD-RESTORE-REQUEST-V1", &serde_json::to_string(&arguments).expect("plain data"))
 }

@@ -18,7 +18,7 @@ use crate::planner::recovery::{Sequel, Source};
 use crate::planner::startup::Startup;
 use crate::reconciler::recovery::settle;
 use crate::recovery::rescue::Key;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::record_store::RecordStore;
 use crate::state::recovery::OpenRecovery;
 
@@ -120,7 +120,7 @@ async fn command(mut model: Model, beginning: Beginning) {
     let startup = if record.descriptor.is_some() {
         model.before("make the rescue final").await;
         model.world().recovery.is_revocable = false;
-        Startup::resuming(&record.blueprint, &DeployOptions { keeps_program: true, ..options })
+        Startup::resuming(&record.blueprint, &DeployOptions { program: ProgramSource::Current, ..options })
     } else {
         Startup::creating(&record.blueprint, &options, "kv".to_owned())
     };

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
+use smr_admin::operations::restore::Restore;
 use smr_admin::{Operation, Service as Target};
-use smr_cloud::DeployOptions;
 use smr_cloud::restore::{Backup, with_program};
 use smr_offer_state::{Open, Outcome, Service, Sha256};
 use smr_pack::upload;
@@ -54,11 +54,9 @@ impl Controller {
         let file = BufReader::new(self.open_blob(name).await?);
         let (backup, builds) = Backup::read_with_program(Path::new("the backup"), file, &self.server.home)
             .map_err(Failure::of)?;
-        let options = DeployOptions {
-            initial: Some(backup.initial_state()),
-            ..with_program(&backup, &builds, blueprint, on.options.clone())
-        };
-        drop(backup);
+        let options = &with_program(&backup, &builds, blueprint, on.options.clone());
+        let options =
+            Restore { backup, blueprint, passphrase: None }.begin(&Target { options, ..*on }).await?;
         Ok(Apply { blueprint, allows_less: false }.run(&Target { options: &options, ..*on }).await?.into())
     }
 

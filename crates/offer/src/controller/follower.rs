@@ -60,6 +60,14 @@ impl Follower for InLedger<'_> {
         }
     }
 
+    fn count(&self, done: u64, of: Option<u64>, what: &'static str) {
+        match of {
+            Some(of) if done.is_multiple_of(of / 10 + 1) => self.say(&format!("{what}: {done} of {of}")),
+            Some(_) => {}
+            None => self.say(what),
+        }
+    }
+
     fn cancelled(&self) -> LocalBoxFuture<'_, ()> {
         let is_cancelled = |duty: &Duty| duty.operation == Some(self.open.operation) && duty.is_cancelled;
         Box::pin(async move {

@@ -1,21 +1,18 @@
 //! Performs the open operation of a service. The next leader performs it again, from its beginning.
 
-use std::future::pending;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use serde_json::Value;
-use smr_admin::operations::apply::{self, Apply, Rehearse};
+use smr_admin::operations::apply::{Apply, Rehearse};
+use smr_admin::operations::backup::Backup;
 use smr_admin::operations::down::Down;
+use smr_admin::operations::rescue;
 use smr_admin::{Answer, Customer, Operation, Service as Target, request_of};
-use smr_cloud::backup::{Step, backup};
-use smr_cloud::releases::Consent;
-use smr_cloud::rescue::{self, Choices, Key, Log, examine};
-use smr_cloud::{DeployOptions, Losses, Wish};
+use smr_cloud::{Consent, DeployOptions, Losses, ProgramSource, Wish};
 use smr_offer_state::commands::ListAccounts;
 use smr_offer_state::{Open, Outcome, ReleaseChoices, Rescue, Service, Work};
 use smr_plan::{Blueprint, Durability};
-use smr_wire::ReplicaId;
 use tracing::warn;
 
 use super::Controller;
@@ -90,8 +87,13 @@ impl Controller {
             open.work.parts();
         match work {
             &Work::Apply { allows_less, reverses_migrations } => {
-                let consent = Consent { accepts_unknown_collections, parks_timers };
-                let options = &DeployOptions { reverses_migrations, consent, ..on.options.clone() };
+                let consent = Consent {
+                    reverses_migrations,
+                    accepts_unknown_collections,
+                    parks_timers,
+                    ..Consent::default()
+                };
+                let options = &DeployOptions { consent, ..on.options.clone() };
                 let (blueprint, on) = (&plan()?, &Target { options, ..*on });
                 self.prepare(service, open, blueprint, on).await?;
                 match is_dry_run {
@@ -103,7 +105,9 @@ impl Controller {
             Work::Move => Ok(Wish::Group(Box::new(plan()?)).run(on).await?.into()),
             Work::Start => {
                 // The ledger has no description that could be applied, so this is how it gets a new smrcloud.
-                let options = &DeployOptions { keeps_program: !service.is_ledger(), ..on.options.clone() };
+                let program =
+                    if service.is_ledger() { ProgramSource::Described } else { ProgramSource::Current };
+                let options = &DeployOptions { program, ..on.options.clone() };
                 let record = on.record()?;
                 let start = Apply { blueprint: record.wanted_blueprint(), allows_less: true };
                 Ok(start.run(&Target { options, ..*on }).await?.into())
@@ -122,7 +126,7 @@ impl Controller {
                 self.take_down(Down { losses: losses(abandons), ..Down::ERASE }, on).await
             }
             Work::Backup => self.back_up(on).await,
-            Work::Rescue(rescue) => self.rescue(rescue, planned.clone(), on).await,
+            Work::Rescue(asked) => rescue(asked, planned.clone(), on).await,
             Work::Release(..) | Work::Rollback(_) | Work::Replace(_) | Work::Request { .. } => {
                 Err(Failure::of(
                     "the leading server does not know this operation; the provider has to upgrade it",
@@ -148,70 +152,33 @@ impl Controller {
 
     async fn back_up(&self, on: &Target<'_>) -> Result<Outcome, Failure> {
         let (record, mut draft) = (on.record()?, self.server.blobs.draft().map_err(Failure::of)?);
-        let on_step = |step| match step {
-            Step::Checkpoint => on.follower.say("the service takes a checkpoint"),
-            Step::Written { sections, of } if sections.is_multiple_of(of / 10 + 1) => {
-                on.follower.say(&format!("{sections} of {of} parts of the state are written"));
-            }
-            Step::Written { .. } => {}
-        };
         let mut file = BufWriter::new(&mut draft);
-        let made =
-            backup(&self.dir, &record, &self.provider, (Path::new("the backup"), &mut file), None, on_step);
-        let made = Box::pin(made).await.map_err(Failure::of)?;
+        let answer = Backup::new(Path::new("the backup"), &mut file, None).run(on).await?;
         file.flush().map_err(Failure::of)?;
         drop(file);
         let (name, bytes) = self.server.blobs.finish(draft).await.map_err(Failure::of)?;
         self.server.peers.spread(std::slice::from_ref(&name)).await;
-        on.follower.say(&format!("the backup has the state up to slot {}", made.slot));
-        let warnings = Vec::from_iter(made.without_program.map(|why| format!("it lacks the program: {why}")));
-        Ok(Outcome {
-            backup: Some((name, bytes, self.server.key.seal(&record.blueprint))),
-            warnings,
-            ..Outcome::default()
-        })
+        Ok(Outcome { backup: Some((name, bytes, self.server.key.seal(&record.blueprint))), ..answer.into() })
     }
+}
 
-    /// `to` has other places, if the provider has drained some of the service.
-    async fn rescue(
-        &self,
-        rescue: &Rescue,
-        to: Option<Blueprint>,
-        on: &Target<'_>,
-    ) -> Result<Outcome, Failure> {
-        if let Ok(record) = on.record() {
-            on.check_trust(&record.blueprint)?;
-        }
-        let choices = Choices {
-            without: rescue.without.iter().copied().map(ReplicaId).collect(),
-            log: match (rescue.from_checkpoint, rescue.accept_replay) {
-                (true, _) => Log::GivenUp,
-                (false, true) => Log::Accepted,
-                (false, false) => Log::Executed,
-            },
-            key: if rescue.new_key { Key::New } else { Key::Kept },
-            to,
-        };
-        let examined =
-            Box::pin(examine(&self.dir, &self.provider, on.options, &choices)).await.map_err(Failure::of)?;
-        let report = Some(rescue::words::of_report(&examined.report));
-        if !rescue.confirm {
-            return Ok(Outcome { report, ..Outcome::default() });
-        }
-        let on_progress = |progress| on.follower.progress(progress);
-        let rescued =
-            examined.continue_service(&self.server.home, &self.provider, on.options, on_progress, pending());
-        Ok(match Box::pin(rescued).await {
-            Ok(rescued) => {
-                rescued
-                    .left
-                    .iter()
-                    .for_each(|it| warn!(place = %it.place, what = %it.what, "this stays after a rescue"));
-                Outcome { report, ..apply::answer(on, &rescued.deployed).into() }
-            }
-            Err(error) => Outcome { report, error: Some(error.to_string()), ..Outcome::default() },
-        })
+/// `to` has other places, if the provider has drained some of the service.
+async fn rescue(asked: &Rescue, to: Option<Blueprint>, on: &Target<'_>) -> Result<Outcome, Failure> {
+    let (examined, found) = rescue::examine(on, &rescue::choices(asked, to)).await?;
+    let report = Some(found.text.clone());
+    if !asked.confirm {
+        return Ok(Outcome { report, ..Answer { text: "Nothing was changed.".to_owned(), ..found }.into() });
     }
+    Ok(match rescue::complete(on, examined).await {
+        Ok(done) => {
+            done.rescued
+                .left
+                .iter()
+                .for_each(|it| warn!(place = %it.place, what = %it.what, "this stays after a rescue"));
+            Outcome { report, ..done.answer(on).into() }
+        }
+        Err(error) => Outcome { report, error: Some(error.to_string()), ..Outcome::default() },
+    })
 }
 
 /// That of a dry run, in JSON.

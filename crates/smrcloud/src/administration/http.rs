@@ -120,10 +120,15 @@ pub(crate) fn follow(
     Ok((operation, answer))
 }
 
-/// Adds the fields of an offer's own document, which commands with `--at` have always printed.
+/// Adds the fields of an offer's own document, which commands with `--at` have always printed. They
+/// take precedence, unless they are empty.
 pub(crate) fn with_fields(answer: Answer, further: &impl Serialize) -> Answer {
-    let mut fields: Map<String, Value> = serde_json::from_value(json!(further)).unwrap_or_default();
-    fields.extend(serde_json::from_str::<Map<String, Value>>(&answer.document).unwrap_or_default());
+    let mut fields: Map<String, Value> = serde_json::from_str(&answer.document).unwrap_or_default();
+    for (name, value) in serde_json::from_value::<Map<String, Value>>(json!(further)).unwrap_or_default() {
+        if !(fields.contains_key(&name) && (value.is_null() || value == json!([]))) {
+            fields.insert(name, value);
+        }
+    }
     Answer { document: format!("{:#}", Value::Object(fields)), ..answer }
 }
 

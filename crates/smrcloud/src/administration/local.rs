@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
-use smr_admin::{Answer, AnyRequest, Error, Follower, Service};
+use smr_admin::{Answer, AnyRequest, Follower, Service};
 use smr_cloud::logs::{self, Line};
 use smr_cloud::{DeployOptions, Places, Progress, ServiceDir, releases};
 use smr_wire::ReplicaId;
@@ -25,13 +25,13 @@ const LOG_POLL: Duration = Duration::from_millis(250);
 pub(crate) struct Local;
 
 impl Local {
-    /// Lets `work` perform operations on a service, and shows their progress. The inner error is theirs.
+    /// Lets `work` perform operations on a service, and shows their progress.
     pub(crate) fn on<T>(
         dir: &ServiceDir,
         options: &DeployOptions,
         output: Output,
-        work: impl AsyncFnOnce(&Service<'_>) -> Result<T, Error>,
-    ) -> Result<Result<T, Error>, Trouble> {
+        work: impl AsyncFnOnce(&Service<'_>) -> T,
+    ) -> Result<T, Trouble> {
         let (home, provider, runtime) = (&services::home()?, &services::places()?, services::runtime()?);
         let follower = &Terminal::new(output);
         let done =

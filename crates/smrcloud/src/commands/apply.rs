@@ -9,7 +9,10 @@ use smr_admin::operations::apply::Rehearse;
 use smr_admin::operations::withdraw::Withdraw;
 use smr_admin::{Mode, Operation};
 use smr_cloud::apply::{change_plan, dry_run, occupied_place, try_creation_lock};
-use smr_cloud::{DeployOptions, Lock, Preparation, RecordStore, ServiceDir, Stage, remove_unfinished};
+use smr_cloud::{
+    Consent, DeployOptions, Lock, Preparation, ProgramSource, RecordStore, ServiceDir, Stage,
+    remove_unfinished,
+};
 use smr_plan::{Blueprint, ServiceName};
 
 use super::rehearsal::ConsentFlags;
@@ -73,10 +76,9 @@ impl Apply {
         }
         let options = services::options(directory_of(&self.description))?;
         let options = DeployOptions {
-            keeps_program: known.is_some(),
+            program: if known.is_some() { ProgramSource::Current } else { ProgramSource::Described },
             may_run: true,
-            reverses_migrations: self.reverse_migrations,
-            consent: self.consent.into(),
+            consent: Consent { reverses_migrations: self.reverse_migrations, ..self.consent.into() },
             is_supervised: record.is_supervised,
             ..options
         };

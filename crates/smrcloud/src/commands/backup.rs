@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::backup::{BackedUp, Step, backup, check_replaceable};
+use smr_admin::operations::backup;
+use smr_admin::{Answer, Operation};
+use smr_cloud::backup::check_replaceable;
 use smr_os::files::Secrecy;
 use smr_text::layout::fitted;
-use smr_text::replicas::listed;
 
+use crate::administration::Local;
 use crate::destination::{Destination, Target};
 use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;
@@ -33,63 +35,39 @@ pub(crate) struct Backup {
 
 impl Backup {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let (dir, record) = services::service(&self.service)?;
+        let (dir, _) = services::service(&self.service)?;
         let target = Target::of(&self.file)?;
         target.replaces().map_or(Ok(()), check_replaceable).map_err(Trouble::new)?;
-        let passphrase = self.with_keys.then(|| Passphrase::New.read(self.passphrase_file.as_deref()));
-        let (passphrase, provider) = (passphrase.transpose()?, services::places()?);
-        let runtime = services::runtime()?;
-        // A write to a pipe may block, and no draft has to be deleted. So there a signal ends the process
-        // itself.
-        let has_draft = matches!(target, Target::File(_));
-        let stop = runtime.block_on(async { has_draft.then(Stop::listen_also_for_hangup) });
-        let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
-        let bar = output.bar(None, "{bar:30} {pos}/{len} {msg}");
-        let on_progress = |step| match step {
-            Step::Checkpoint => bar.set_message("the service takes a checkpoint"),
-            Step::Written { sections, of } => {
-                bar.set_message("parts of the state");
-                bar.set_length(of.into());
-                bar.set_position(sections.into());
-            }
+        let passphrase =
+            self.with_keys.then(|| Passphrase::New.read(self.passphrase_file.as_deref())).transpose()?;
+        let answer = Local::on(&dir, &services::options(".")?, output, async |service| {
+            // A write to a pipe may block, and no draft has to be deleted. So there a signal ends the process
+            // itself.
+            let stop = matches!(target, Target::File(_)).then(Stop::listen_also_for_hangup);
+            let mut to = Destination::open(&self.file, &target, Secrecy::Secret)?.for_binary()?;
+            let backup = backup::Backup::new(&self.file, &mut to, passphrase.as_deref());
+            let made = match &stop {
+                Some(stop) => stop.unless_asked(backup.run(service)).await,
+                None => Some(backup.run(service).await),
+            };
+            let answer =
+                made.ok_or_else(|| Trouble::new("it was interrupted, and no backup was written"))??;
+            to.finish().map(|()| answer)
+        })??;
+        self.show(&answer, &target, output)
+    }
+
+    pub(super) fn show(&self, answer: &Answer, target: &Target, output: Output) -> Result<ExitCode, Trouble> {
+        answer.warnings.iter().for_each(|warning| output.warning(warning));
+        let file = if matches!(target, Target::File(_)) {
+            self.file.display().to_string()
+        } else {
+            "FILE".to_owned()
         };
-        let making =
-            backup(&dir, &record, &provider, (&self.file, &mut to), passphrase.as_deref(), on_progress);
-        let made = match &stop {
-            Some(stop) => runtime.block_on(stop.unless_asked(making)),
-            None => Some(runtime.block_on(making)),
-        };
-        bar.finish_and_clear();
-        let made = made.ok_or_else(|| Trouble::new("it was interrupted, and no backup was written"))?;
-        let made = made.map_err(Trouble::new)?;
-        to.finish()?;
-        if let Some(why) = &made.without_program {
-            output.warning(&format!("the backup lacks the program, so `restore` needs `--program`: {why}"));
-        }
-        let written = output.result_on(target.channel(), &made, |made| words(made, &target));
+        let text = fitted(&format!("{}\nRestore it with `smrcloud restore {file}`.", answer.text));
+        let document: serde_json::Value = serde_json::from_str(&answer.document).map_err(Trouble::new)?;
+        let written = output.result_on(target.channel(), &document, |_| text);
         written.map_err(|lost| lost.but(format!("{} is complete", self.file.display())))?;
         Ok(ExitCode::SUCCESS)
     }
-}
-
-fn words(made: &BackedUp, target: &Target) -> String {
-    let (subject, file) = match target {
-        Target::File(_) => (made.file.display().to_string(), made.file.display().to_string()),
-        Target::Stdout | Target::Stream => ("The backup".to_owned(), "FILE".to_owned()),
-    };
-    let keys = if made.with_keys {
-        "It has the keys of the service, encrypted: keep the passphrase elsewhere."
-    } else {
-        "It has no keys, so a restored service gets a new service key."
-    };
-    let without = match &made.without_keys[..] {
-        [] => String::new(),
-        replicas => {
-            format!("\nThe keys of replica {} are missing, because it did not answer.", listed(replicas))
-        }
-    };
-    fitted(&format!(
-        "{subject} has the state of {} up to slot {}, {} bytes.\n{keys}{without}\nRestore it with `smrcloud restore {file}`.",
-        made.name, made.slot, made.bytes
-    ))
 }

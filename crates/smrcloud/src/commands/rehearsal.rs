@@ -1,7 +1,7 @@
 //! The flags of the rehearsal, for `up`, `apply` and `rollback`.
 
 use clap::Args;
-use smr_cloud::releases::Consent;
+use smr_cloud::Consent;
 
 #[derive(Args, Clone, Copy)]
 pub(super) struct ConsentFlags {
@@ -19,6 +19,7 @@ impl From<ConsentFlags> for Consent {
         Consent {
             accepts_unknown_collections: flags.accept_unknown_collections,
             parks_timers: flags.park_timers,
+            ..Consent::default()
         }
     }
 }

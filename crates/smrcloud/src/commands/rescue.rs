@@ -7,22 +7,21 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use serde::Serialize;
+use smr_admin::operations::rescue;
+use smr_admin::{Error, Mode, Service};
 use smr_cloud::DeployOptions;
 use smr_cloud::rescue::statement::Statement;
-use smr_cloud::rescue::{
-    Choices, Key, Log as Commands, Report, RescueError, Rescued, examine, undo_unrecorded,
-};
-use smr_os::files::{Secrecy, write_atomically};
+use smr_cloud::rescue::{Log, Report, undo_unrecorded};
 use smr_plan::Durability;
 use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
 
-use super::{down, plan, rescue_words, supervise, transfer_words};
+use super::{down, plan, supervise, transfer_words};
+use crate::administration::{Terminal, show};
 use crate::input;
-use crate::output::{Log, Output, Trouble, ask};
+use crate::output::{Output, Trouble, ask};
 use crate::services;
 use crate::stop::Stop;
 
@@ -64,15 +63,18 @@ pub(crate) struct Rescue {
     pub(super) check: Option<PathBuf>,
 }
 
-/// The result after a confirmation.
-#[derive(Serialize)]
-struct Done<'a> {
-    report: &'a Report,
-    #[serde(flatten)]
-    rescued: &'a Rescued,
-}
-
 impl Rescue {
+    pub(super) fn request(&self) -> smr_offer_state::Rescue {
+        let &Rescue { yes: confirm, from_checkpoint, accept_replay, new_key, .. } = self;
+        smr_offer_state::Rescue {
+            confirm,
+            without: self.without.clone(),
+            from_checkpoint,
+            accept_replay,
+            new_key,
+        }
+    }
+
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         if let Some(file) = &self.check {
             return check(Path::new(&self.service), file, output);
@@ -81,7 +83,7 @@ impl Rescue {
             return self.adopt_state(ReplicaId(replica), output);
         }
         if let Ok(name) = services::name(&self.service) {
-            undo_unrecorded(&services::home()?.service(&name)).map_err(trouble)?;
+            undo_unrecorded(&services::home()?.service(&name)).map_err(Error::from)?;
         }
         let (service, record) = services::service(&self.service)?;
         let (home, provider, runtime) =
@@ -93,35 +95,35 @@ impl Rescue {
             ..services::options(base)?
         };
         let at_places = |file| plan::for_recovery(file, plan::read(file)?, &record.blueprint, output);
-        let choices = Choices {
-            without: self.without.iter().copied().map(ReplicaId).collect(),
-            log: match (self.from_checkpoint, self.accept_replay) {
-                _ if self.stalled => Commands::Stalled,
-                (true, _) => Commands::GivenUp,
-                (false, true) => Commands::Accepted,
-                (false, false) => Commands::Executed,
-            },
-            key: if self.new_key { Key::New } else { Key::Kept },
-            to: self.to.as_deref().map(at_places).transpose()?,
+        let mut choices = rescue::choices(&self.request(), self.to.as_deref().map(at_places).transpose()?);
+        let follower = &Terminal::new(output);
+        let on = Service {
+            home: &home,
+            dir: &service,
+            provider: &provider,
+            options: &options,
+            customer: None,
+            follower,
         };
         if self.stalled {
+            choices.log = Log::Stalled;
             self.stop_stalled(&service, &record.blueprint, output)?;
         }
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
         let since = if self.stalled { " since the service was stopped" } else { "" };
         let interrupted = || Trouble::new(format!("it was interrupted, and nothing was changed{since}"));
-        let examined = runtime.block_on(stop.unless_asked(examine(&service, &provider, &options, &choices)));
-        let examined = examined.ok_or_else(interrupted)?.map_err(trouble)?;
+        let examined = runtime.block_on(stop.unless_asked(rescue::examine(&on, &choices)));
+        let (examined, found) = examined.ok_or_else(interrupted)??;
         let report = examined.report.clone();
         let is_possible = examined.check();
         // The consent to the stop covers no loss of replicas, and no unannounced loss of the key.
         let is_in_memory = record.blueprint.durability == Durability::Memory;
         let is_announced = report.judgement.lost.is_empty() && (report.key == choices.key || is_in_memory);
         if self.yes || (self.stalled && is_announced) {
-            output.progress(&rescue_words::report(&report))?;
-            is_possible.map_err(trouble)?;
+            output.progress(&fitted(&found.text))?;
+            is_possible.map_err(Error::from)?;
         } else {
-            output.result(&report, rescue_words::report)?;
+            output.result(&report, |_| fitted(&found.text))?;
             let is_wanted = || runtime.block_on(stop.unless_asked(is_wanted(&report, self.stalled, output)));
             if is_possible.is_err() || !is_wanted().ok_or_else(interrupted)? {
                 if self.stalled {
@@ -140,31 +142,16 @@ impl Rescue {
             }
         }
         // From here on, a closed terminal does not count.
-        let later = runtime.block_on(async { Stop::listen() });
+        runtime.block_on(async { follower.stop() });
         if stop.is_asked() {
             return Err(interrupted());
         }
-        let mut log = Log::new(output);
-        let on_progress = |progress: smr_cloud::Progress| log.news(&progress.words());
-        let rescued = runtime
-            .block_on(examined.continue_service(&home, &provider, &options, on_progress, later.asked()))
-            .map_err(trouble)?;
-        let kept = rescued.aside.join("report.txt");
-        // The report was printed, too, so a full disk does not matter here.
-        let _ = write_atomically(&kept, rescue_words::report(&report).as_bytes(), Secrecy::Public);
+        let done = runtime.block_on(rescue::complete(&on, examined))?;
         if !supervise::runs(&service)? {
-            supervise::start(&service, home.path(), &options.tpm)?;
+            supervise::start(&service, home.path(), &options.machine.tpm)?;
         }
-        let done = Done { report: &report, rescued: &rescued };
-        let written = output.result(&done, |done| rescue_words::done(done.rescued));
-        written.and(log.finish()).map_err(|lost| lost.but(format!("{} is up", report.name)))?;
-        Ok(ExitCode::SUCCESS)
+        show(&done.answer(&on), Mode::Change, output)
     }
-}
-
-fn trouble(error: RescueError) -> Trouble {
-    let help = error.help();
-    down::trouble(error, help)
 }
 
 /// Whether the user confirms the rescue on a terminal.
@@ -194,6 +181,14 @@ fn check(descriptor: &Path, file: &Path, output: Output) -> Result<ExitCode, Tro
     let (known, statement) = (read::<Descriptor>(descriptor)?, read::<Statement>(file)?);
     let wrong = |error| Trouble::new(error).code(crate::output::Code::Wrong);
     statement.check(&known).map_err(wrong)?;
-    output.result(&statement, |statement| rescue_words::statement(statement, &known.name))?;
+    output.result(&statement, |statement| words(statement, &known.name))?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn words(statement: &Statement, name: &str) -> String {
+    fitted(&format!(
+        "The administrator of {name} has signed this: the service ended after slot {}, because {}.\nIts state continues under the \
+         service key {}",
+        statement.slot, statement.reason, statement.next.service_key
+    ))
 }

@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::DeployOptions;
-use smr_cloud::restore::{Backup, Build, at_places_of, blueprint, check_name, restore, with_program};
+use smr_admin::operations::restore;
+use smr_cloud::restore::{Backup, Build, at_places_of, blueprint, check_name, with_program};
+use smr_cloud::{DeployOptions, ProgramSource};
 use smr_plan::{Application, Blueprint};
 
 use super::{plan, up};
+use crate::administration::Local;
 use crate::input;
 use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;
 use crate::services;
-use crate::stop::Stop;
 
 /// The old service must end for good before the new one starts.
 const TWINS: &str = "the restored service has the keys of the old one. Never start the old one again: two services under one key give \
@@ -77,27 +78,20 @@ impl Restore {
             }
         }
         let options = self.options(&backup, &builds, &mut blueprint)?;
-        let options = if keeps_key {
-            let passphrase = Passphrase::Known.read(self.passphrase_file.as_deref())?;
-            let provider = services::places()?;
-            let restored = restore(&home, &backup, &blueprint, &options, &provider, &passphrase);
-            let restored =
-                services::runtime()?.block_on(async { Stop::listen().unless_asked(restored).await });
-            let restored =
-                restored.ok_or_else(|| Trouble::new("it was interrupted, and nothing was restored"))?;
-            restored.map_err(Trouble::new)?;
+        let passphrase =
+            keeps_key.then(|| Passphrase::Known.read(self.passphrase_file.as_deref())).transpose()?;
+        let had_schedule = backup.record().blueprint.backup_schedule().is_some();
+        let restore = restore::Restore { backup, blueprint: &blueprint, passphrase: passphrase.as_deref() };
+        let options = Local::on(&home.service(&name), &options, output, async |it| restore.begin(it).await)??;
+        if keeps_key {
             output.warning(TWINS);
-            DeployOptions { keeps_program: true, is_restored: true, ..options }
-        } else {
-            DeployOptions { initial: Some(backup.initial_state()), ..options }
-        };
-        if backup.record().blueprint.backup_schedule().is_some() && blueprint.backups.is_none() {
+        }
+        if had_schedule && blueprint.backups.is_none() {
             output.warning(
                 "the restored service takes no backups until you apply a description with [backups] or \
                  `lose_at_most`",
             );
         }
-        drop(backup);
         let code = services::runtime()?.block_on(up::run(&blueprint, None, &options, false, output))?;
         output.note(&if keeps_key {
             format!(
@@ -138,7 +132,7 @@ impl Restore {
                 Ok(options)
             }
             Application::Command(_) | Application::Image(_) => {
-                Ok(DeployOptions { packs: vec![program], ..options })
+                Ok(DeployOptions { program: ProgramSource::Pack(program), ..options })
             }
         }
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::operations::rollback;
-use smr_cloud::DeployOptions;
+use smr_cloud::{Consent, DeployOptions};
 
 use super::rehearsal::ConsentFlags;
 use super::up;
@@ -44,7 +44,7 @@ impl Anywhere for Rollback {
         let (dir, record) = services::service(&service)?;
         let options = DeployOptions {
             is_supervised: record.is_supervised,
-            replaces_program: replace_program,
+            consent: Consent { replaces_program: replace_program, ..Consent::default() },
             ..services::options(".")?
         };
         let begun = Local::on(&dir, &options, output, async |service| request.begin(service).await)??;

@@ -82,7 +82,7 @@ impl Workshop {
         let provider = &Places::new(home.clone());
         let mut options = DeployOptions { lifetime: Lifetime::WithParent, ..services::options(base)? };
         if program::is_loaded() {
-            options.binary = program::this();
+            options.machine.binary = program::this();
         }
         let deployed =
             self.runtime.block_on(deploy(&home, blueprint, &options, provider, drop, self.stop.asked()));

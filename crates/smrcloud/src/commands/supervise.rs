@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use smr_cloud::problem::Watch;
 use smr_cloud::{
-    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Places, Record, RecordStore,
-    ServiceDir, Supervision, deploy, leave, remove, watch_of,
+    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Machine, Places, ProgramSource,
+    Record, RecordStore, ServiceDir, Supervision, deploy, leave, remove, watch_of,
 };
 use smr_node::log;
 use smr_node::trusted::tpm::Device;
@@ -49,8 +49,14 @@ impl Supervise {
         let (service, _) = services::service(&self.service)?;
         log::begin(&service.path().join(LOG_FILE));
         let options = services::options("/")?;
-        let tpm = self.tpm.unwrap_or(options.tpm);
-        let options = DeployOptions { tpm, lifetime: Lifetime::Detached, keeps_program: true, ..options };
+        let tpm = self.tpm.unwrap_or(options.machine.tpm);
+        let machine = Machine { tpm, ..options.machine };
+        let options = DeployOptions {
+            machine,
+            lifetime: Lifetime::Detached,
+            program: ProgramSource::Current,
+            ..options
+        };
         let keeper =
             Keeper { home: services::home()?, service, options, output, provider: services::places()? };
         services::runtime()?.block_on(async {

@@ -14,8 +14,8 @@ use smr_cloud::problem::rescued_without;
 use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::releases::DryRun;
 use smr_cloud::{
-    Departure, DeployOptions, Deployed, Lifetime, Losses, Record, RecordStore, Removed, ServiceDir,
-    Supervision, health,
+    Consent, Departure, DeployOptions, Deployed, Lifetime, Losses, ProgramSource, Record, RecordStore,
+    Removed, ServiceDir, Supervision, health,
 };
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
@@ -96,24 +96,21 @@ impl Up {
             output.progress(&format!("{}\n", plan::short(&blueprint, &self.description)))?;
         }
         let lifetime = if self.detach { Lifetime::Detached } else { Lifetime::WithParent };
-        let options = services::options(directory_of(&self.description))?;
-        let tpm = self.tpm.unwrap_or(options.tpm);
-        let losses = if self.rescue { Losses::Allowed } else { Losses::Refused };
-        let (trusts_copies, replaces_program) = (self.trust_copies, self.replace_program);
-        let is_supervised = self.detach && !self.no_supervisor;
-        let options = DeployOptions {
+        let mut options = DeployOptions {
             lifetime,
-            is_supervised,
-            keeps_program: known.is_some(),
-            tpm,
-            losses,
-            trusts_copies,
-            replaces_program,
-            reverses_migrations: self.reverse_migrations,
-            consent: self.consent.into(),
-            accepts_replay: self.accept_replay,
-            ..options
+            is_supervised: self.detach && !self.no_supervisor,
+            program: if known.is_some() { ProgramSource::Current } else { ProgramSource::Described },
+            consent: Consent {
+                losses: if self.rescue { Losses::Allowed } else { Losses::Refused },
+                trusts_copies: self.trust_copies,
+                replaces_program: self.replace_program,
+                reverses_migrations: self.reverse_migrations,
+                accepts_replay: self.accept_replay,
+                ..self.consent.into()
+            },
+            ..services::options(directory_of(&self.description))?
         };
+        options.machine.tpm = self.tpm.unwrap_or(options.machine.tpm);
         if self.dry_run {
             return dry_run(&blueprint, &options, output);
         }
@@ -180,8 +177,8 @@ pub(super) fn with_variables(
     MonitoringAddress::from_env().map_err(Trouble::new)?;
     LogFormat::from_env().map_err(Trouble::new)?;
     let mut variables = environment::current(blueprint, record);
-    if options.tpm != services::options("/")?.tpm {
-        variables.insert(services::TPM.to_owned(), options.tpm.to_string());
+    if options.machine.tpm != services::options("/")?.machine.tpm {
+        variables.insert(services::TPM.to_owned(), options.machine.tpm.to_string());
     }
     Ok(DeployOptions { environment: Some(variables), ..options.clone() })
 }
@@ -202,7 +199,13 @@ fn follow_variables(
     }
     output
         .progress(&fitted(&format!("stored {}; a replica follows at its next start", changed.join(", "))))?;
-    if !older_supervisor::restart(&services::home()?, service, &options.tpm, "earlier variables", output)? {
+    if !older_supervisor::restart(
+        &services::home()?,
+        service,
+        &options.machine.tpm,
+        "earlier variables",
+        output,
+    )? {
         output.warning("the supervisor keeps its earlier variables until you restart it");
     }
     Ok(())
@@ -219,7 +222,7 @@ pub(super) async fn run(
     let before = home.service(&blueprint.name).record().ok().flatten();
     let options = &with_variables(options, blueprint, before.as_ref())?;
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
-    older_supervisor::replace(&home, &home.service(&blueprint.name), &options.tpm, output)?;
+    older_supervisor::replace(&home, &home.service(&blueprint.name), &options.machine.tpm, output)?;
     let (dir, terminal) = (home.service(&blueprint.name), Terminal::new(output));
     let service = Service {
         home: &home,
@@ -240,7 +243,7 @@ pub(super) async fn run(
         follow_variables(before, &dir, options, output)?;
     }
     if options.is_supervised && !supervise::runs(&dir)? {
-        supervise::start(&dir, home.path(), &options.tpm)?;
+        supervise::start(&dir, home.path(), &options.machine.tpm)?;
     }
     if blueprint.backup_schedule().is_some()
         && options.lifetime == Lifetime::Detached

@@ -13,7 +13,7 @@ const AFTER_A_START: [&str; 4] =
 /// The result under the flags of the operator, and the failure that `--replace-program` has overruled.
 pub(super) fn of(rehearsal: Rehearsal, options: &DeployOptions) -> (Rehearsal, Option<String>) {
     let Rehearsal::Failed { why, started, needs_consent } = rehearsal else { return (rehearsal, None) };
-    let is_forced = options.replaces_program;
+    let is_forced = options.consent.replaces_program;
     let started =
         started.or_else(|| AFTER_A_START.iter().any(|start| why.starts_with(start)).then(Found::default));
     let Some(found) = started.filter(|_| needs_consent || is_forced) else {
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn only_a_program_that_starts_can_be_forced() {
-        let forced = |rehearsal| passes(&rehearsal, |options| options.replaces_program = true);
+        let forced = |rehearsal| passes(&rehearsal, |options| options.consent.replaces_program = true);
         assert!(forced(stranding(false)));
         assert!(forced(Rehearsal::failed("it does not take the waiting command `a`".to_owned())));
         assert!(!forced(Rehearsal::failed("it cannot read the state after slot 8".to_owned())));

@@ -171,7 +171,7 @@ pub(super) fn program(
     let needs = first.build.filter(|_| first.may_change || is_staged);
     match upgraded.filter(|_| needs.is_none()).cloned().map(Runs::only).or(runs) {
         Some(runs) => programs.file_for(index, &runs, needs).map_err(|error| error.to_string()),
-        None => Ok(options.binary.clone()),
+        None => Ok(options.machine.binary.clone()),
     }
 }
 

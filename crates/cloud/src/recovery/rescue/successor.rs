@@ -15,7 +15,7 @@ use crate::recovery::after_loss;
 use crate::recovery::placement::{drained, inherited, spots};
 use crate::state::builds::{Builds, Runs};
 use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
+use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::{self, Programs};
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
@@ -46,7 +46,7 @@ impl Start {
     pub(super) fn of(record: Record, options: &DeployOptions) -> Start {
         Start {
             blueprint: record.blueprint,
-            options: DeployOptions { keeps_program: true, ..options.clone() },
+            options: DeployOptions { program: ProgramSource::Current, ..options.clone() },
             recovery: *record.recovery.expect("its rescue is open"),
         }
     }
@@ -161,7 +161,8 @@ impl Successor {
             let builds = upgraded.unwrap_or(runs.program);
             let builds = builds.all().map(|build| old.file(build)).collect::<Result<Vec<_>, _>>()?;
             if blueprint.application.is_separate() {
-                (options.packs, options.application) = (builds, Some(genesis.application.clone()));
+                options.program =
+                    ProgramSource::Recovered { packs: builds, application: genesis.application.clone() };
             } else {
                 let builds: Vec<String> = builds.iter().map(|path| path.display().to_string()).collect();
                 blueprint.application = Application::Program(builds[0].clone());

@@ -3,17 +3,19 @@
 use std::io::{self, Read, Write};
 use std::process::ExitCode;
 
+use serde_json::json;
 use smr_admin::Answer;
 use smr_cloud::backup::check_replaceable;
 use smr_crypto::Digest;
 use smr_offer::documents::Restore;
-use smr_offer_state::{Backup, Rescue};
+use smr_offer_state::Backup;
 use smr_os::files::Secrecy;
 use smr_text::layout::fitted;
 use ureq::http::Method;
 
 use super::super::{backup, rescue, restore};
 use super::{At, path, refuse_flags};
+use crate::administration::with_fields;
 use crate::destination::{Destination, Target};
 use crate::input;
 use crate::offer::Payload;
@@ -30,9 +32,9 @@ impl At<'_> {
         // No progress may precede the file on standard output.
         let quiet =
             At { output: Output { json: self.output.json || target.channel() == Channel::Stderr }, ..*self };
-        let id =
-            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?.0.backup;
-        let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == id);
+        let (operation, answer) =
+            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?;
+        let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == operation.backup);
         let made = made.ok_or_else(|| Trouble::new("another command has removed the backup"))?;
         let (bar, mut to) = (self.output.bar(Some(made.bytes), "{bar:30} {bytes}/{total_bytes}"), to()?);
         let copied = Digest::of_stream(Tee(
@@ -46,19 +48,9 @@ impl At<'_> {
             return Err(Trouble::new("the backup has arrived damaged"));
         }
         to.finish()?;
-        let words = |made: &Backup| {
-            fitted(&format!(
-                "{} has the state of {}, {} bytes. The offer keeps it as backup {}.\nIt has no keys, so a restored service gets a new service key.",
-                file.display(),
-                made.service,
-                made.bytes,
-                made.id
-            ))
-        };
-        self.output
-            .result_on(target.channel(), &made, words)
-            .map_err(|lost| lost.but(format!("{} is complete", file.display())))?;
-        Ok(ExitCode::SUCCESS)
+        let text = format!("{}\nThe offer keeps it as backup {}.", answer.text, made.id);
+        let answer = with_fields(Answer { text, ..answer }, &json!({ "file": file.display().to_string() }));
+        arguments.show(&with_fields(answer, &made), &target, self.output)
     }
 
     /// The argument is the id of a backup, or a file that the offer has made and still keeps.
@@ -93,11 +85,9 @@ impl At<'_> {
             ("--adopt", arguments.adopt.is_some()),
             ("--stalled", arguments.stalled),
         ])?;
-        let &rescue::Rescue { yes: confirm, from_checkpoint, accept_replay, new_key, .. } = arguments;
-        let (service, without) = (&arguments.service, arguments.without.clone());
-        let payload = Payload::of(&Rescue { confirm, without, from_checkpoint, accept_replay, new_key });
+        let (service, payload) = (&arguments.service, Payload::of(&arguments.request()));
         let (operation, answer) = self.operate(&Method::POST, &path(service, "/rescue")?, &payload)?;
-        if confirm {
+        if arguments.yes {
             return self.ready((operation, answer));
         }
         let text = fitted(&format!("{service} is as it was; with --yes, a rescue continues it"));

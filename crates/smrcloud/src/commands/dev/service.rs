@@ -10,8 +10,8 @@ use std::time::Duration;
 use smr_cloud::apply::apply;
 use smr_cloud::logs::Logs;
 use smr_cloud::{
-    DeployOptions, Home, Lifetime, Losses, Places, Progress, Record, RecordStore, ServiceDir, Supervision,
-    remove,
+    Consent, DeployOptions, Home, Lifetime, Losses, Places, Progress, Record, RecordStore, ServiceDir,
+    Supervision, remove,
 };
 use smr_plan::ServiceName;
 
@@ -179,5 +179,6 @@ impl Service {
 
 fn options(base: &Path) -> Result<DeployOptions, Trouble> {
     let options = services::options(base)?;
-    Ok(DeployOptions { lifetime: Lifetime::WithParent, may_run: true, reverses_migrations: true, ..options })
+    let consent = Consent { reverses_migrations: true, ..options.consent };
+    Ok(DeployOptions { lifetime: Lifetime::WithParent, may_run: true, consent, ..options })
 }
