@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::api::Api;
 use crate::description;
-use crate::resource::{Resource, Spec};
+use crate::resource::{Key, Resource, Spec};
 use crate::service::Service;
 use crate::status::{Stage, refused, words};
 use crate::uploads::{Upload, Uploaded, Uploads};
@@ -80,9 +80,10 @@ impl Attempt<'_> {
         };
         if let Some((uploaded, blueprint)) = restored {
             self.service.restore(uploaded, &blueprint, &program, &InStatus::of(self)).await?;
-            self.uploads().remove()?;
         }
-        self.release(&spec, &text, &program, handed).await
+        let warnings = self.release(&spec, &text, &program, handed).await?;
+        self.uploads().remove_if_taken()?;
+        Ok(warnings)
     }
 
     /// With its image. A service keeps its own, so that an upgrade of the operator is no release.
@@ -111,7 +112,9 @@ impl Attempt<'_> {
     /// Fails if a service of this name has left claims, or an empty one would follow that of this resource.
     async fn check_new(&self, spec: &Spec, place: &Place) -> Result<(), Stage> {
         let Service { dir, provider, .. } = self.service;
-        let is_known = spec.restore.is_none() && !self.resource.status.service_key.is_empty()
+        // Such a restore looks for the original itself, and a failed one has shown its key in the status.
+        let keeps_key = spec.restore.is_some_and(|restore| restore.key == Key::Same);
+        let is_known = !keeps_key && !self.resource.status.service_key.is_empty()
             || provider.has_service(place, dir.name()).await.map_err(words)?;
         if is_known { Err(Stage::KeyLost(KEY_LOST.to_owned())) } else { Ok(()) }
     }
@@ -121,6 +124,7 @@ impl Attempt<'_> {
         let Some(restore) = spec.restore else { return Ok(None) };
         let uploaded = self.uploads().read(restore.key)?;
         let blueprint = description::plan_restore(text, &uploaded).map_err(refused)?;
+        self.uploads().take()?;
         Ok(Some((uploaded, blueprint)))
     }
 
@@ -138,7 +142,8 @@ impl Attempt<'_> {
         let mut warnings = BTreeSet::from_iter(handed.warnings);
         if let Some(record) = record {
             warnings.extend(description::storage_warning(&record.blueprint, &blueprint));
-            warnings.extend(self.uploads().has(Upload::Backup).then(|| NOT_RESTORED.to_owned()));
+            let is_unused = self.uploads().has(Upload::Backup) && !self.uploads().are_taken();
+            warnings.extend(is_unused.then(|| NOT_RESTORED.to_owned()));
             // A release restarts all replicas at once, and must not wait for new pods then.
             if !record.stopped && !record.has_agents_of(&blueprint) {
                 self.renew_pods(spec, &record, &blueprint).await?;
@@ -148,15 +153,31 @@ impl Attempt<'_> {
         Ok(warnings.into_iter().chain(blueprint.warnings).collect())
     }
 
-    async fn renew_pods(&self, spec: &Spec, record: &Record, blueprint: &Blueprint) -> Result<(), Stage> {
-        let footprint = self.service.dir.footprint(record).map_err(words)?;
-        if let Some(claim) =
-            footprint.deleted_claims(&self.api.objects().await.map_err(words)?).values().next()
+    /// Stops the service of a deleted resource.
+    pub(crate) async fn finalize(&self) -> Result<(), String> {
+        let remains = self.resource.remains();
+        if let Some(record) = self.service.running().filter(|_| remains == Remains::Data)
+            && let Err(why) = self.check_claims(&record).await
+            && !self.api.is_namespace_deleted().await.map_err(words)?
         {
-            return Err(
-                format!("the change restarts pods, which would cost the deleted claim {claim}").into()
-            );
+            return Err(format!("{why}. Back it up now; `on_delete: erase` accepts the loss"));
         }
+        self.service.stop(remains).await?;
+        self.uploads().remove_if_taken()
+    }
+
+    /// Kubernetes keeps a deleted claim only while its pod runs.
+    async fn check_claims(&self, record: &Record) -> Result<(), String> {
+        let footprint = self.service.dir.footprint(record).map_err(words)?;
+        let deleted = footprint.deleted_claims(&self.api.objects().await.map_err(words)?);
+        deleted
+            .values()
+            .next()
+            .map_or(Ok(()), |claim| Err(format!("stopping its pod would cost the deleted claim {claim}")))
+    }
+
+    async fn renew_pods(&self, spec: &Spec, record: &Record, blueprint: &Blueprint) -> Result<(), Stage> {
+        self.check_claims(record).await?;
         match record.blueprint {
             // No replica can be spared.
             Blueprint { faults: 0, durability: Durability::Disk, .. } => {

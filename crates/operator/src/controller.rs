@@ -120,7 +120,7 @@ impl Controller {
             };
             let uploaded = attempt.uploads().modified();
             let stage =
-                if resource.is_deleted() { self.finalize(&resource).await } else { attempt.run().await };
+                if resource.is_deleted() { self.finalize(&attempt).await } else { attempt.run().await };
             self.change.send_replace(Change { generation, stage: stage.clone() });
             match stage {
                 Stage::Applied { .. } => info!(generation, "the spec is in force"),
@@ -137,10 +137,10 @@ impl Controller {
         }
     }
 
-    async fn finalize(&self, resource: &Resource) -> Stage {
+    async fn finalize(&self, attempt: &Attempt<'_>) -> Stage {
         let stopping = "the service is being stopped";
         note(&self.change, stopping);
-        if let Err(why) = self.service.stop(resource.remains()).await {
+        if let Err(why) = attempt.finalize().await {
             return Stage::Failed(format!("cannot stop the service: {why}"));
         }
         self.hold(Hold::Released).await;

@@ -15,6 +15,9 @@ use tempfile::NamedTempFile;
 use crate::resource::{Key, OPERATOR};
 use crate::status::{Stage, refused, words};
 
+/// Exists once a restore has begun with these files.
+const TAKEN_FILE: &str = "taken";
+
 pub struct Uploads<'a> {
     pub home: &'a Home,
     pub service: &'a ServiceName,
@@ -46,6 +49,9 @@ impl Uploads<'_> {
             return Err(io::Error::other("the input is empty: `kubectl exec` passes it only with `-i`"));
         }
         file.as_file().sync_all()?;
+        if self.are_taken() {
+            fs::remove_file(self.dir().join(TAKEN_FILE))?;
+        }
         file.persist(self.path(upload))?;
         Ok(())
     }
@@ -72,7 +78,19 @@ impl Uploads<'_> {
         Ok(Uploaded { backup, builds, passphrase })
     }
 
-    pub(crate) fn remove(&self) -> Result<(), String> {
+    pub(crate) fn take(&self) -> Result<(), String> {
+        fs::write(self.dir().join(TAKEN_FILE), "").map_err(words)
+    }
+
+    pub(crate) fn are_taken(&self) -> bool {
+        self.dir().join(TAKEN_FILE).exists()
+    }
+
+    /// Otherwise a later resource of this name would begin with an outdated backup.
+    pub(crate) fn remove_if_taken(&self) -> Result<(), String> {
+        if !self.are_taken() {
+            return Ok(());
+        }
         fs::remove_dir_all(self.dir()).map_err(|error| format!("cannot delete the restored backup: {error}"))
     }
 
@@ -128,5 +146,11 @@ mod tests {
         }
         assert_eq!(uploads.passphrase().unwrap(), "a b ");
         assert!(matches!(uploads.read(Key::Same), Err(Stage::Refused(_))));
+        // A later upload outlasts the restore that took the earlier one.
+        uploads.take().unwrap();
+        uploads.receive(Upload::Backup, &b"later"[..]).unwrap();
+        assert!(uploads.remove_if_taken().is_ok() && uploads.has(Upload::Backup));
+        uploads.take().unwrap();
+        assert!(uploads.remove_if_taken().is_ok() && !uploads.has(Upload::Backup));
     }
 }

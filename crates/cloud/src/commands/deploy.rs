@@ -209,7 +209,7 @@ pub(crate) async fn deploy_locked(
     on_progress: impl FnMut(Progress),
     interrupted: impl Future<Output = ()>,
 ) -> Result<Deployed, DeployError> {
-    let (name, is_rescue) = (blueprint.name.clone(), recovery.iter().any(|open| open.rescue.is_some()));
+    let (name, is_recovery) = (blueprint.name.clone(), recovery.is_some());
     let known = resumable(&service, blueprint, options, provider).await?;
     // Its replicas are about to answer clients. A service in memory may still lose all, and begin again.
     if known.as_ref().is_some_and(|known| is_on_disk(&known.blueprint) || known.recovery.is_none()) {
@@ -319,7 +319,7 @@ pub(crate) async fn deploy_locked(
     let is_undone =
         options.is_restored && is_first_start && (has_given_up || !serves(&service, provider).await);
     let resumes =
-        (known.is_some() && !is_undone) || (is_rescue && is_on_disk(blueprint) && is_published(&service));
+        (known.is_some() && !is_undone) || (is_recovery && is_on_disk(blueprint) && is_published(&service));
     Err(match clean(&service, provider, &started, resumes, &error).await {
         Ok(None) => *error,
         Ok(Some(dir)) if resumes => DeployError::NotResumed { error, dir },

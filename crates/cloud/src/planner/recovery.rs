@@ -98,7 +98,11 @@ impl Round<'_> {
     pub(super) fn install(&mut self, replicas: &BTreeSet<ReplicaId>, up: &mut Startup) -> Planned {
         let due = self.uninstalled(replicas);
         let rescue = self.record.open_rescue().filter(|_| self.record.is_unstarted());
-        let first = rescue.map(|rescue| &rescue.lost & &due).unwrap_or_default();
+        let first = rescue.map(|rescue| match &rescue.lost & &due {
+            lost if lost.is_empty() => due.first().copied().into_iter().collect(),
+            lost => lost,
+        });
+        let first = first.unwrap_or_default();
         if first.is_empty() {
             due.into_iter().for_each(|replica| self.act(replica, Action::Install));
             return Ok(());

@@ -16,7 +16,7 @@
 //! 6. **One machine changes a service at a time.** A planner whose record is behind takes no step. Before a
 //!    step that cannot be undone, a quorum of agents has the current record; see [`super::deposits`].
 //! 7. **A recovery gives up no state.** It erases an earlier attempt only if that has no command of a client,
-//!    and replaces a surviving store only after another place has the state; see [`super::recovery`].
+//!    and gives the state to a place with a lost store before it replaces others; see [`super::recovery`].
 //!
 //! A change of the administrator's key is no wish in the record. It cannot be withdrawn, and only a repeated
 //! `administrator rekey` sends its order again.

@@ -37,13 +37,12 @@ impl Administrator<'_> {
         if let Some(aside) = service.interrupted_rescue() {
             return Err(DeployError::HalfRescued { name: service.name().clone(), aside });
         }
-        match service.record()? {
-            Some(record) if record.is_being_restored() => {
-                return settle(service, &mut self, request, Source::Backup).await;
-            }
-            Some(_) => {}
-            // The record is written before the first replica starts.
-            None => service.erase()?,
+        if service.record()?.is_some_and(|record| record.is_being_restored()) {
+            return settle(service, &mut self, request, Source::Backup).await;
+        }
+        // It may have a key, so it is kept.
+        if service.exists() && service.is_blank() {
+            service.put_aside()?;
         }
         Ok(Sequel::Begin)
     }

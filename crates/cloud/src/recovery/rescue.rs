@@ -270,6 +270,9 @@ pub async fn examine(
         let keys = report.judgement.keys.iter().copied();
         let lost = same_key::obstacle(&stores.directories, &record, &stores.genesis, &state.snapshot, keys);
         if let Some(why) = lost.filter(|_| choices.key == Key::Kept) {
+            if sequel == Sequel::RescueInstalled {
+                return Err(RescueError::SharesElsewhere { name: name() });
+            }
             (report.key, report.new_key_because) = (Key::New, Some(why));
         }
     }
@@ -415,6 +418,11 @@ fn lock_unchanged(service: &ServiceDir, examined: &Record) -> Result<Lock, Rescu
 
 #[derive(Debug, thiserror::Error)]
 pub enum RescueError {
+    #[error(
+        "another machine has begun to rescue {name}, and only that one can keep the service key. Repeat the \
+         rescue when it is back, or accept a new key with `--new-key`"
+    )]
+    SharesElsewhere { name: ServiceName },
     #[error(
         "{name} has durability = \"memory\", so it has no stores. `smrcloud rescue {name} --stalled` reads the \
          replicas that still run. Without them, only a backup can bring it back"

@@ -51,9 +51,12 @@ pub use crate::recovery::placement::{Contradiction, at_places_of};
 /// # Errors
 /// [`Unrestored::Taken`].
 pub fn check_name(home: &Home, name: &ServiceName) -> Result<(), Unrestored> {
-    match home.service(name).record() {
-        Ok(record) if record.as_ref().is_none_or(Record::is_being_restored) => Ok(()),
-        _ => Err(Unrestored::Taken { name: name.clone() }),
+    let service = home.service(name);
+    let is_open = matches!(service.record(), Ok(Some(record)) if record.is_being_restored());
+    if !service.exists() || service.is_blank() || is_open {
+        Ok(())
+    } else {
+        Err(Unrestored::Taken { name: name.clone() })
     }
 }
 
@@ -123,14 +126,16 @@ pub async fn restore(
         return Err(Unrestored::RunsElsewhere { address });
     }
     let keys = backup.keys.as_ref().ok_or(Unrestored::NoKeys)?.open(passphrase)?;
+    let mut occupied = Vec::new();
+    for spot in placement::spots(blueprint) {
+        occupied.extend(provider.earlier_files(&spot, backup.genesis.administrator).await?);
+    }
+    // The new agent would take their place, and they may have later commands than the backup.
+    if let Some(left) = occupied.into_iter().nth(earlier.as_ref().map_or(0, deliveries_max)) {
+        return Err(Unrestored::Occupied(left));
+    }
     if earlier.is_some() {
         return Ok(());
-    }
-    for spot in placement::spots(blueprint) {
-        // The new agent would take their place, and they may have later commands than the backup.
-        if let Some(left) = provider.earlier_files(&spot, backup.genesis.administrator).await? {
-            return Err(Unrestored::Occupied(left));
-        }
     }
     let described = Described::of(&service, blueprint, options).await?;
     let draft = service.draft()?;
@@ -145,6 +150,13 @@ pub async fn restore(
     // The caller may have been interrupted meanwhile.
     tokio::task::yield_now().await;
     Ok(service.commit(&draft)?)
+}
+
+/// The places whose files can be those of an interrupted restore: the recorded ones, and the next. The only
+/// place of a service may as well have the files of another restore.
+fn deliveries_max(earlier: &Record) -> usize {
+    let recorded = earlier.replicas.iter().filter(|kept| kept.handle.is_agent()).count();
+    recorded + usize::from(earlier.replicas.len() > 1)
 }
 
 /// Names the backup, the places and the program.

@@ -1,5 +1,5 @@
-//! An offer's change of leader. The next leader has only the copy of the administrator's files that the ledger
-//! has stored last. It adopts a later record if an agent shows one, and performs the open operation again.
+//! An offer's change of leader. The next leader has only the ledger's last copy of the administrator's files.
+//! It adopts a later record if an agent shows one, and performs the open operation again.
 
 use smr_replica::Reconfiguration;
 
@@ -28,8 +28,8 @@ impl World {
         }
     }
 
-    /// The caller ends the planners of the previous leader. Returns `false`, and changes nothing, while a later
-    /// record exists that cannot be adopted: [`super::homes`] has the planners with such an old record.
+    /// The caller ends the planners of the previous leader. Returns `false`, and changes nothing, while a
+    /// later record exists that cannot be adopted: [`super::homes`] has the planners with such an old record.
     pub(super) fn change_leader(&mut self) -> bool {
         let Ledger { record, runs, last_order, .. } = self.ledger.clone().expect("the service was stored");
         let mut revisions = self.machines.iter().filter_map(|machine| machine.deposit.as_ref()?.revision());

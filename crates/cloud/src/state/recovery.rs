@@ -106,6 +106,12 @@ impl ServiceDir {
         Ok(Draft { files: Home::at(scratch.path().to_owned()).service(self.name()), _scratch: scratch })
     }
 
+    /// Whether the directory is missing, or as a creation leaves it before its first record.
+    pub(crate) fn is_blank(&self) -> bool {
+        let has_no_replicas = entries(&self.path().join("replicas")).is_ok_and(|all| all.is_empty());
+        matches!(self.record(), Ok(None)) && has_no_replicas && self.genesis().is_none()
+    }
+
     pub(crate) fn commit(&self, draft: &Draft) -> Result<(), FileError> {
         sync_tree(&draft.files.path())?;
         rename(&draft.files.path(), &self.path())

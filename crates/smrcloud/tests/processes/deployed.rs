@@ -177,7 +177,7 @@ impl Deployed {
         command
     }
 
-    /// Runs a command, and ends it with `kill -9` as soon as the record of its restore or rescue `is_reached`.
+    /// Runs a command, and ends it with `kill -9` once the record of its restore or rescue `is_reached`.
     pub(crate) fn kill_recovery(&self, arguments: &[&str], is_reached: impl Fn(&serde_json::Value) -> bool) {
         let open = || {
             let bytes = std::fs::read(self.home.path().join("services/kv/service.json")).ok()?;
