@@ -1,23 +1,20 @@
-//! The routes of both protocols, and the limits of requests in progress.
+//! The state that both protocols share, and the limits of requests in progress.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::{Request, State};
 use axum::http::header::HOST;
 use axum::http::request::Parts;
-use axum::routing::{get, post};
 use futures_util::{StreamExt, stream};
 use smr_gateway::{Code, Gateway, Part};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 
+use crate::failure;
 use crate::feed::Feeds;
-use crate::methods::{self, METHODS, Messages, Method};
+use crate::methods::{self, Messages, Method};
 use crate::store::Store;
-use crate::{failure, grpc, json};
 
 /// Most requests in progress, and most streams.
 const REQUESTS_MAX: usize = 8192;
@@ -49,28 +46,6 @@ impl Api {
             streams: Arc::new(Semaphore::new(REQUESTS_MAX)),
             is_stopped: watch::Sender::new(false),
         }
-    }
-
-    pub(crate) fn grpc(self: &Arc<Api>) -> Router {
-        let mut router = Router::new();
-        for &(method, service, _) in METHODS {
-            let respond = move |State(api), request: Request| grpc::respond(api, method, request);
-            router = router.route(&format!("/etcdserverpb.{service}/{method:?}"), post(respond));
-        }
-        router.fallback(grpc::not_found).with_state(Arc::clone(self))
-    }
-
-    pub(crate) fn json(self: &Arc<Api>) -> Router {
-        let mut router = Router::new().route("/version", get(json::version));
-        for &(method, service, paths) in METHODS {
-            let types = json::types(service, method);
-            let respond = move |State(api), request: Request| json::respond(api, method, types, request);
-            for path in paths {
-                router = router.route(&format!("/v3/{path}"), post(respond.clone()));
-            }
-        }
-        let router = router.route("/health", get(json::health)).route("/readyz", get(json::ready));
-        router.route("/livez", get("ok\n")).fallback(json::not_found).with_state(Arc::clone(self))
     }
 
     /// Ends all streams.

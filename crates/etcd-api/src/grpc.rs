@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::Uri;
 use axum::response::Response;
+use axum::routing::post;
 use futures_util::StreamExt;
 use prost::bytes::{Buf, BufMut};
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -15,9 +17,18 @@ use tower::service_fn;
 
 use crate::api::{Api, STREAMED_BYTES_MAX};
 use crate::failure;
-use crate::methods::Method;
+use crate::methods::{METHODS, Method};
 
-pub(crate) async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
+pub(crate) fn routes(api: &Arc<Api>) -> Router {
+    let mut router = Router::new();
+    for &(method, service, _) in METHODS {
+        let handler = move |State(api), request: Request| respond(api, method, request);
+        router = router.route(&format!("/etcdserverpb.{service}/{method:?}"), post(handler));
+    }
+    router.fallback(not_found).with_state(Arc::clone(api))
+}
+
+async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let (api, head) = (&api, &head);
     if method.is_streamed() {
@@ -39,7 +50,7 @@ pub(crate) async fn respond(api: Arc<Api>, method: Method, request: Request) -> 
     Grpc::new(Encoded).unary(call, Request::new(Body::from(bytes))).await.map(Body::new)
 }
 
-pub(crate) async fn not_found(uri: Uri) -> Response {
+async fn not_found(uri: Uri) -> Response {
     failure::unimplemented(uri.path()).into_http()
 }
 

@@ -5,11 +5,13 @@ use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
 use futures_util::{StreamExt, stream};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
@@ -20,12 +22,25 @@ use tonic::{Code, Status};
 
 use crate::api::Api;
 use crate::failure;
-use crate::methods::{Method, VERSION};
+use crate::methods::{METHODS, Method, VERSION};
 
 /// Time in which a healthy service answers.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) fn types(service: &str, method: Method) -> MethodDescriptor {
+pub(crate) fn routes(api: &Arc<Api>) -> Router {
+    let mut router = Router::new().route("/version", get(version));
+    for &(method, service, paths) in METHODS {
+        let types = types(service, method);
+        let handler = move |State(api), request: Request| respond(api, method, types, request);
+        for path in paths {
+            router = router.route(&format!("/v3/{path}"), post(handler.clone()));
+        }
+    }
+    let router = router.route("/health", get(health)).route("/readyz", get(ready));
+    router.route("/livez", get("ok\n")).fallback(not_found).with_state(Arc::clone(api))
+}
+
+fn types(service: &str, method: Method) -> MethodDescriptor {
     static POOL: LazyLock<DescriptorPool> =
         LazyLock::new(|| DescriptorPool::decode(smr_proto::ETCD_DESCRIPTORS).expect("they are generated"));
     let service = POOL.get_service_by_name(&format!("etcdserverpb.{service}"));
@@ -33,12 +48,7 @@ pub(crate) fn types(service: &str, method: Method) -> MethodDescriptor {
     found.expect("the definitions have each method")
 }
 
-pub(crate) async fn respond(
-    api: Arc<Api>,
-    method: Method,
-    types: MethodDescriptor,
-    request: Request,
-) -> Response {
+async fn respond(api: Arc<Api>, method: Method, types: MethodDescriptor, request: Request) -> Response {
     let responded = async {
         let (head, body) = request.into_parts();
         let (body, _part) = api.read(method, body).await?;
@@ -58,12 +68,12 @@ pub(crate) async fn respond(
     responded.await.unwrap_or_else(|status| refuse(&status))
 }
 
-pub(crate) async fn version() -> Response {
+async fn version() -> Response {
     let versions = json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION });
     document(StatusCode::OK, versions.to_string())
 }
 
-pub(crate) async fn health(State(api): State<Arc<Api>>) -> Response {
+async fn health(State(api): State<Arc<Api>>) -> Response {
     let answer = timeout(HEALTH_TIMEOUT, api.store.call::<()>(Command::Revision)).await;
     let (code, reason) = match answer.unwrap_or_else(|_| Err(failure::no_leader())) {
         Ok(_) => (StatusCode::OK, String::new()),
@@ -72,13 +82,13 @@ pub(crate) async fn health(State(api): State<Arc<Api>>) -> Response {
     document(code, json!({ "health": code.is_success().to_string(), "reason": reason }).to_string())
 }
 
-pub(crate) async fn ready(api: State<Arc<Api>>) -> Response {
+async fn ready(api: State<Arc<Api>>) -> Response {
     let health = health(api).await;
     if health.status().is_success() { "ok\n".into_response() } else { health }
 }
 
 /// Clients try other versions of the API, and need "not found" for them.
-pub(crate) async fn not_found(uri: Uri) -> Response {
+async fn not_found(uri: Uri) -> Response {
     let is_of_api = uri.path().starts_with("/v3/");
     refuse(&if is_of_api { failure::unimplemented(uri.path()) } else { Status::not_found("Not Found") })
 }

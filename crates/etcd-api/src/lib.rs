@@ -1,7 +1,7 @@
 //! etcd's v3 API, in front of a service of [`smr_etcd_store`].
 //!
 //! ```text
-//!   api -> grpc | json -> methods -> kv, leases ----------------> store -> gateway
+//!   grpc | json -> api -> methods -> kv, leases ----------------> store -> gateway
 //!                            `-----> watch -> watchers (pure)       ^
 //!                                       `---> feed: one for all ----'
 //! ```
@@ -55,7 +55,7 @@ pub async fn serve(
         TlsAcceptor::from(Arc::new(config))
     });
     // A quiet watcher would resume at its old revision, and find that compacted.
-    let routes = Routes::of(&gateway, api.json(), api.grpc(), listen.ip(), Duration::MAX);
+    let routes = Routes::of(&gateway, json::routes(&api), grpc::routes(&api), listen.ip(), Duration::MAX);
     let stop = async {
         stop.await;
         api.stop();

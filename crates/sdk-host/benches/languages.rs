@@ -1,8 +1,8 @@
 //! What a command and a lock cost in each language, beside Rust in the host's process, and beside a plain
 //! gRPC echo server of that language. It needs the programs that `sdk/LANGUAGE/build` makes.
 //!
-//! `cargo bench -p smr-sdk-host --bench languages [-- LANGUAGE...]`. `SCHEDULER=rounds` chooses another preset
-//! than `mat`, with 16 primaries.
+//! `cargo bench -p smr-sdk-host --bench languages [-- LANGUAGE...]`. `SCHEDULER=rounds` chooses another
+//! preset than `mat`, with 16 primaries.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that fails has nothing to report")]
 
