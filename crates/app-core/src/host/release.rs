@@ -9,6 +9,9 @@
 //! A second process [migrates](Rehearsal::migrate) too, and the results are [compared](compare).
 //! Each error is a reason for the operator.
 
+#[doc(hidden)]
+pub mod driver;
+
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 

@@ -11,6 +11,7 @@
 //! tries them [online](smr_app::host::swap), if the application has a process of its own.
 
 mod findings;
+pub(super) mod offline;
 mod second;
 mod tried;
 

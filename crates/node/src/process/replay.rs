@@ -18,6 +18,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smr_app::HostConfig;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::evidence::decision;
 use smr_consensus::record::Results;
@@ -28,7 +29,7 @@ use smr_replica::initial_state::InitialState;
 use smr_replica::programs::Right;
 use smr_replica::system::SystemCommand;
 use smr_replica::witness::Difference;
-use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Snapshot};
+use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Scheduling, Snapshot};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use self::run::{Ending, Run};
@@ -52,7 +53,7 @@ pub const DIFFERS: u8 = 3;
 
 /// Room in the host for all slots between two checkpoints. Nothing limits their number here, because the
 /// replica has all of them at once.
-pub(super) const QUEUE_SLOTS_MAX: u32 = 1 << 16;
+const QUEUE_SLOTS_MAX: u32 = 1 << 16;
 
 pub(super) const SIGNATURES_REMEMBERED: usize = 1 << 10;
 
@@ -202,6 +203,11 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applica
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => ended(if why.is::<Differs>() { DIFFERS } else { FAILED }, &why.to_string()),
     }
+}
+
+/// The settings of a host that executes a stored log.
+pub(super) fn host_config(genesis: &Genesis, scheduling: &Scheduling) -> HostConfig {
+    HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config_for(scheduling) }
 }
 
 /// A failure is only printed.

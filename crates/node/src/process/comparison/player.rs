@@ -1,23 +1,20 @@
 //! A host with a copy of the state. It collects the replies of the slots that it is given.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::release::driver::Driver;
 use smr_app::host::release::first_to_reverse;
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, HostConfig, HostEvent, Rulings, SlotRules, SlotWork, Strategy};
+use smr_app::{HostEvent, Rulings, SlotRules, SlotWork, Strategy};
 use smr_replica::{Genesis, Scheduling};
-use smr_uds::Workers;
 use smr_wire::Slot;
 
 use super::Failure;
 use super::changes::{LogPlace, Reply};
-use crate::process::replay::QUEUE_SLOTS_MAX;
+use crate::process::rehearsal::offline::drive;
+use crate::process::replay::host_config;
 use crate::run::applications::Applications;
 
 /// How long the application may execute without finishing a slot.
@@ -35,9 +32,7 @@ const REPLIES_BYTES_MAX: usize = 64 << 20;
 pub(super) type Replies = BTreeMap<LogPlace, Reply>;
 
 pub(super) struct Player {
-    workers: Option<Workers>,
-    host: Box<dyn AnyHost>,
-    events: Receiver<HostEvent>,
+    driver: Driver,
     /// Operations that the host has not reported yet.
     outstanding: usize,
     /// An empty slot that may follow the last operation. `None` unless that was a slot.
@@ -54,22 +49,21 @@ pub(super) enum Operation {
     Checkpoint(Slot),
 }
 
+/// The reason to stop waiting for the host.
+enum Stall {
+    /// Its commands wait for a later slot.
+    Starves,
+    Timeout,
+}
+
 impl Player {
     pub(super) fn start(
         genesis: &Genesis,
         scheduling: &Scheduling,
         applications: &Applications,
     ) -> Result<Player, Failure> {
-        let (sender, events) = channel();
-        let sink = Arc::new(move |event| drop(sender.send(event)));
-        let config = HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config_for(scheduling) };
-        let host = applications.start(&genesis.application, config, sink);
-        let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))??;
-        let workers = Workers::start(host.scheduler(), available_parallelism().unwrap_or(NonZeroUsize::MIN))?;
         Ok(Player {
-            workers: Some(workers),
-            host,
-            events,
+            driver: drive(applications, &genesis.application, host_config(genesis, scheduling))?,
             outstanding: 0,
             filler: None,
             timeout: SLOT_TIMEOUT,
@@ -88,10 +82,10 @@ impl Player {
     }
 
     pub(super) fn restore(&mut self, slot: Slot, chunks: Vec<Chunk>) -> Result<(), Failure> {
-        if let Some(migration) = first_to_reverse(&*self.host, &chunks)? {
+        if let Some(migration) = first_to_reverse(self.driver.host(), &chunks)? {
             return Err(format!("it lacks migration `{migration}`, which has changed the state").into());
         }
-        self.host.restore(slot, chunks);
+        self.driver.host().restore(slot, chunks);
         (self.outstanding, self.timeout) = (1, RESTORE_TIMEOUT);
         Ok(())
     }
@@ -99,8 +93,8 @@ impl Player {
     pub(super) fn perform(&mut self, operation: Operation) -> Result<(), Failure> {
         self.filler = operation.filler();
         match operation {
-            Operation::Execute(work, rules) => self.host.execute_under(*work, rules)?,
-            Operation::Checkpoint(slot) => self.host.checkpoint(slot, Strategy::Rolling)?,
+            Operation::Execute(work, rules) => self.driver.host().execute_under(*work, rules)?,
+            Operation::Checkpoint(slot) => self.driver.host().checkpoint(slot, Strategy::Rolling)?,
         }
         self.outstanding += 1;
         Ok(())
@@ -108,24 +102,25 @@ impl Player {
 
     /// The next report. `None` if there is none without another operation.
     pub(super) fn event(&mut self) -> Result<Option<HostEvent>, Failure> {
+        if self.outstanding == 0 {
+            return Ok(None);
+        }
         let (mut since, mut batches) = (Instant::now(), 0);
-        while self.outstanding > 0 {
-            match self.events.recv_timeout(LOOK) {
-                Ok(event) => return self.note(&event).map(|()| Some(event)),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(error) => return Err(error.into()),
+        let event = self.driver.wait(LOOK, |host| {
+            if self.filler.is_some() && host.scheduler().is_starving() {
+                return Some(Stall::Starves);
             }
-            if self.filler.is_some() && self.host.scheduler().is_starving() {
-                break;
-            }
-            let converted = self.host.migration_progress().batches;
+            let converted = host.migration_progress().batches;
             if converted > batches {
                 (since, batches) = (Instant::now(), converted);
-            } else if since.elapsed() > self.timeout {
-                return Err(self.overdue());
             }
+            (since.elapsed() > self.timeout).then_some(Stall::Timeout)
+        });
+        match event {
+            Ok(event) => self.note(&event).map(|()| Some(event)),
+            Err(Stall::Starves) => Ok(None),
+            Err(Stall::Timeout) => Err(self.overdue()),
         }
-        Ok(None)
     }
 
     /// Ends the last round of the scheduler, and returns all replies.
@@ -144,7 +139,7 @@ impl Player {
         match event {
             HostEvent::Executed { slot, outcomes, late, .. } => {
                 // It would keep the pages that later slots replace.
-                drop(self.host.take_end(*slot));
+                drop(self.driver.host().take_end(*slot));
                 let own =
                     (0..).zip(outcomes).filter_map(|(position, it)| Some(((*slot, position), it.as_ref()?)));
                 for (place, outcome) in own.chain(
@@ -156,7 +151,7 @@ impl Player {
             }
             HostEvent::Restored { slot, result: Err(why) } => {
                 let unreadable = || format!("it cannot read the state after slot {slot}: {why}");
-                Err(self.host.migration_progress().failure.unwrap_or_else(unreadable).into())
+                Err(self.driver.host().migration_progress().failure.unwrap_or_else(unreadable).into())
             }
             HostEvent::CheckpointFailed { slot, why } => Err(format!("after slot {slot}: {why}").into()),
             HostEvent::Restored { .. } | HostEvent::Checkpointed { .. } => Ok(()),
@@ -165,7 +160,7 @@ impl Player {
 
     fn overdue(&self) -> Failure {
         let timeout = self.timeout;
-        Failure::from(match self.host.computing().first() {
+        Failure::from(match self.driver.host().computing().first() {
             Some(command) => format!(
                 "`{}` in slot {} ends its process, or takes more than {timeout:?}",
                 command.word, command.place.slot
@@ -177,9 +172,8 @@ impl Player {
 
 impl Drop for Player {
     fn drop(&mut self) {
-        // The thread of an endless command cannot be joined.
         if self.outstanding > 0 {
-            std::mem::forget(self.workers.take());
+            self.driver.abandon();
         }
     }
 }

@@ -4,24 +4,21 @@ use std::cell::Cell;
 use std::ffi::OsStr;
 use std::fmt;
 use std::io::{Write, stdout};
-use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app::host::release::driver::Driver;
 use smr_app::host::release::{Driven, Rehearsal, StateCopy};
 use smr_app::host::swap;
 use smr_app::state::Chunk;
 use smr_app::{AnyHost, Behaviour, HostEvent};
 use smr_crypto::Digest;
 use smr_replica::scheduling::Scheduling;
-use smr_uds::Workers;
 use smr_wire::{Slot, Timestamp};
 
+use super::offline::drive;
 use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::run::applications::Applications;
 
@@ -61,36 +58,24 @@ impl Task {
 }
 
 pub(super) struct Tried {
-    _workers: Workers,
-    host: Box<dyn AnyHost>,
-    events: Receiver<HostEvent>,
-    /// Which of the processes it has.
-    ordinal: &'static str,
-    /// Rows, at the last look.
-    converted: u64,
-    read: Cell<u64>,
-    reported: Cell<Instant>,
+    driver: Driver,
+    progress: Progress,
 }
 
 impl Tried {
     pub(super) fn start(applications: &Applications, task: &Task) -> Result<Tried, String> {
         let genesis = read_genesis(&Path::new(OsStr::from_bytes(&task.dir)).join(GENESIS_FILE));
         let genesis = genesis.map_err(|error| error.to_string())?.ok_or("the replica was erased")?;
-        let (sender, events) = channel();
-        let sink = Arc::new(move |event| drop(sender.send(event)));
-        let host = applications.start(&genesis.application, genesis.host_config_for(&task.scheduling), sink);
-        let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))?;
-        let host = host.map_err(|error| error.to_string())?;
-        let cores = available_parallelism().unwrap_or(NonZeroUsize::MIN);
-        let workers = Workers::start(host.scheduler(), cores).map_err(|error| error.to_string())?;
+        let driver = drive(applications, &genesis.application, genesis.host_config_for(&task.scheduling))?;
         let (read, reported) = (Cell::new(0), Cell::new(Instant::now()));
-        Ok(Tried { _workers: workers, host, events, ordinal: "first", converted: 0, read, reported })
+        Ok(Tried { driver, progress: Progress { ordinal: "first", converted: 0, read, reported } })
     }
 
     /// Another process has run the migrations before.
-    pub(super) fn again(self, ordinal: &'static str) -> Tried {
+    pub(super) fn again(mut self, ordinal: &'static str) -> Tried {
         let _ = writeln!(stdout(), "\n{MIGRATING}");
-        Tried { ordinal, ..self }
+        self.progress.ordinal = ordinal;
+        self
     }
 
     /// Runs the migrations of `task`. Returns the state after a reversal.
@@ -105,9 +90,49 @@ impl Tried {
     pub(super) fn migrate_online(self, task: &Task) -> Result<Digest, String> {
         let converted = Cell::new(0);
         swap::try_online(self.host(), &task.chunks, task.reverses.as_deref(), &|_, rows| {
-            self.report_converted(converted.replace(converted.get() + rows));
+            self.progress.report_converted(converted.replace(converted.get() + rows));
             Ok(())
         })
+    }
+}
+
+impl Driven for Tried {
+    fn host(&self) -> &dyn AnyHost {
+        self.driver.host()
+    }
+
+    fn event(&mut self) -> Result<Option<HostEvent>, String> {
+        let starves = |host: &dyn AnyHost| {
+            self.progress.on_converted(host.migration_progress().rows);
+            host.scheduler().is_starving().then_some(())
+        };
+        Ok(self.driver.wait(LOOK, starves).ok())
+    }
+
+    fn on_read(&self, count: u64) {
+        self.progress.on_read(count);
+    }
+}
+
+struct Progress {
+    /// Which of the processes the host has.
+    ordinal: &'static str,
+    /// Rows, at the last look.
+    converted: u64,
+    read: Cell<u64>,
+    reported: Cell<Instant>,
+}
+
+impl Progress {
+    fn on_converted(&mut self, rows: u64) {
+        if std::mem::replace(&mut self.converted, rows) < rows {
+            self.report_converted(rows);
+        }
+    }
+
+    fn on_read(&self, count: u64) {
+        self.read.set(self.read.get() + count);
+        self.report(format_args!("the program has read {} rows, timers and events", self.read.get()));
     }
 
     fn report_converted(&self, rows: u64) {
@@ -119,31 +144,5 @@ impl Tried {
             self.reported.set(Instant::now());
             let _ = writeln!(stdout(), "\n{MIGRATING}\n{PROGRESS}{progress}");
         }
-    }
-}
-
-impl Driven for Tried {
-    fn host(&self) -> &dyn AnyHost {
-        &*self.host
-    }
-
-    fn event(&mut self) -> Result<Option<HostEvent>, String> {
-        loop {
-            match self.events.recv_timeout(LOOK) {
-                Ok(event) => return Ok(Some(event)),
-                Err(RecvTimeoutError::Timeout) if self.host.scheduler().is_starving() => return Ok(None),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(error) => return Err(error.to_string()),
-            }
-            let rows = self.host.migration_progress().rows;
-            if std::mem::replace(&mut self.converted, rows) < rows {
-                self.report_converted(rows);
-            }
-        }
-    }
-
-    fn on_read(&self, count: u64) {
-        self.read.set(self.read.get() + count);
-        self.report(format_args!("the program has read {} rows, timers and events", self.read.get()));
     }
 }

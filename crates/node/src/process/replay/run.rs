@@ -1,26 +1,25 @@
 //! One execution of a draft, by a replica that hears only from its application.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
-use std::thread::available_parallelism;
+use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
+use smr_app::WhichCommand;
+use smr_app::host::release::driver::Driver;
 use smr_app::host::swap::{Roots, swappable};
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, EventSink, HostConfig, HostEvent, WhichCommand};
 use smr_crypto::Digest;
 use smr_replica::config::ENDLESS_MS;
 use smr_replica::effect::WhichHost;
 use smr_replica::staging::Process;
 use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
-use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Scheduling, Snapshot};
-use smr_uds::Workers;
+use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Snapshot};
 use smr_wire::Slot;
 
-use super::{Differs, Endless, Failure, QUEUE_SLOTS_MAX};
+use super::{Differs, Endless, Failure, host_config};
 use crate::clock::clock;
 use crate::dir::delivered;
+use crate::process::rehearsal::offline::drive;
 use crate::process::replacement;
 use crate::run::applications::Applications;
 use crate::run::next_program::NextProgram;
@@ -31,16 +30,13 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Run {
     replica: Replica,
-    workers: Workers,
-    host: Arc<dyn AnyHost>,
+    driver: Driver,
     applications: Applications,
     genesis: Arc<Genesis>,
-    sink: EventSink,
     standby: Option<(u64, Box<Standby>)>,
     next: Option<NextProgram>,
     /// An event that needs no host.
     report: Option<Event>,
-    events: Receiver<HostEvent>,
     offline: Offline,
     /// A command that runs at two looks this far apart is endless.
     look: Duration,
@@ -52,6 +48,12 @@ pub(super) enum Ending {
     Endless(Endless),
 }
 
+/// The reason to stop waiting for the host.
+enum Stall {
+    Endless(Endless),
+    Timeout(Duration),
+}
+
 impl Run {
     pub(super) fn start(
         replica: Replica,
@@ -59,27 +61,18 @@ impl Run {
         (genesis, configuration): (&Arc<Genesis>, &Configuration),
         applications: &Applications,
     ) -> Result<Run, Failure> {
-        let (sender, events) = channel();
-        let sink: EventSink = Arc::new(move |event| drop(sender.send(event)));
-        let host = applications.start(
-            &genesis.application,
-            config(genesis, &configuration.scheduling),
-            sink.clone(),
-        );
-        let host = host.ok_or_else(|| format!("it has no application `{}`", genesis.application))??;
+        let driver =
+            drive(applications, &genesis.application, host_config(genesis, &configuration.scheduling))?;
         let look = Duration::from_millis(configuration.config(genesis).command_ms.max(ENDLESS_MS));
         Ok(Run {
             look,
             replica: replica.offline(offline),
-            workers: workers(&*host)?,
-            host: host.into(),
+            driver,
             applications: applications.clone(),
             genesis: genesis.clone(),
-            sink,
             standby: None,
             next: None,
             report: None,
-            events,
             offline,
         })
     }
@@ -89,7 +82,7 @@ impl Run {
         let ending = self.execute(answered);
         // The thread of an endless command cannot be joined.
         if !matches!(ending, Ok(Ending::State(..))) {
-            self.host.kill_process();
+            self.driver.host().kill_process();
             std::mem::forget(self);
         }
         ending
@@ -105,37 +98,30 @@ impl Run {
                     return Ok(state);
                 }
             }
-            let (slot, began, mut before) = (self.next_slot()?, Instant::now(), Vec::new());
-            // An endless command can also hold up those of earlier slots, which share its process.
-            let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
-            let timeout = TIMEOUT.max(3 * self.look);
-            event = loop {
-                if let Some(event) = self.report.take() {
-                    break event;
-                }
-                if let Ok(event) = self.events.recv_timeout(self.look) {
-                    break event_of(event).with_end(&*self.host);
-                }
-                let computing = self.host.computing();
-                let endless = computing
-                    .iter()
-                    .filter(|it| unanswered.contains(&it.block) && before.contains(&it.place));
-                if let Some(command) = endless.min() {
-                    return Ok(Ending::Endless(Endless { slot: command.block, verb: command.word.clone() }));
-                }
-                if began.elapsed() >= timeout {
-                    let help = answered.map_or(
-                        ". `--accept-replay` leaves it out if no replica is lost or has ended it",
-                        |_| "",
-                    );
-                    return Err(format!(
-                        "the application does not finish slot {slot} within {timeout:?}{help}"
-                    )
-                    .into());
-                }
-                before = computing.into_iter().map(|command| command.place).collect();
+            let slot = self.next_slot()?;
+            event = match self.report.take().map_or_else(|| self.wait(answered), Ok) {
+                Ok(event) => event,
+                Err(Stall::Endless(endless)) => return Ok(Ending::Endless(endless)),
+                Err(Stall::Timeout(timeout)) => return Err(overdue(slot, timeout, answered)),
             };
         }
+    }
+
+    fn wait(&mut self, answered: Option<Slot>) -> Result<Event, Stall> {
+        // An endless command can also hold up those of earlier slots, which share its process.
+        let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
+        let (timeout, began, mut before) = (TIMEOUT.max(3 * self.look), Instant::now(), Vec::new());
+        let event = self.driver.wait(self.look, |host| {
+            let computing = host.computing();
+            let endless =
+                computing.iter().filter(|it| unanswered.contains(&it.block) && before.contains(&it.place));
+            if let Some(command) = endless.min() {
+                return Some(Stall::Endless(Endless { slot: command.block, verb: command.word.clone() }));
+            }
+            before = computing.into_iter().map(|command| command.place).collect();
+            (began.elapsed() >= timeout).then_some(Stall::Timeout(timeout))
+        })?;
+        Ok(event_of(event).with_end(self.driver.host()))
     }
 
     /// The slot that has to end next, if the replica can continue.
@@ -158,10 +144,10 @@ impl Run {
 
     fn act(&mut self, effect: Effect) -> Result<Option<Ending>, Failure> {
         match effect {
-            Effect::Execute(work, rules) => self.host.execute_under(work, rules)?,
-            Effect::Checkpoint { slot, strategy } => self.host.checkpoint(slot, strategy)?,
+            Effect::Execute(work, rules) => self.driver.host().execute_under(work, rules)?,
+            Effect::Checkpoint { slot, strategy } => self.driver.host().checkpoint(slot, strategy)?,
             Effect::Restore { slot, chunks, host: WhichHost::Same | WhichHost::Scheduled(_) } => {
-                self.host.restore(slot, chunks);
+                self.driver.host().restore(slot, chunks);
             }
             Effect::Restore { slot, host: WhichHost::New, .. } => {
                 return Err(format!("a command after slot {slot} computes without end").into());
@@ -169,7 +155,7 @@ impl Run {
             Effect::Swap(effect) => self.swap(effect)?,
             // The replica asks for the name of a command that differs.
             Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
-                if let Some(result) = self.host.result(slot, &which) {
+                if let Some(result) = self.driver.host().result(slot, &which) {
                     let event = Event::Result { slot, which, result };
                     self.replica.step(Input { clock: clock(), event }, &mut Vec::new());
                 }
@@ -191,7 +177,8 @@ impl Run {
             SwapEffect::TakeOver(slot) => {
                 let NextProgram { host, applications, .. } = self.next.take().expect("it has switched");
                 swappable(&*host)?.continue_after(slot);
-                (self.workers, self.host, self.applications) = (workers(&*host)?, host, applications);
+                self.driver.replace_host(host)?;
+                self.applications = applications;
             }
             SwapEffect::Drop => self.next = None,
             // After a stop, the next program rests until the log names it.
@@ -207,26 +194,26 @@ impl Run {
         if standby.plan.process == Process::IsReplaced && !is_own {
             return Err(continue_with(program));
         }
-        let (current, config) =
-            ((&self.applications, &*self.genesis.application), config(&self.genesis, &standby.scheduling));
+        let (current, config) = (
+            (&self.applications, &*self.genesis.application),
+            host_config(&self.genesis, &standby.scheduling),
+        );
         let next =
-            self.next.insert(NextProgram::start(current, program, &standby, &config, self.sink.clone())?);
+            self.next.insert(NextProgram::start(current, program, &standby, &config, self.driver.sink())?);
         let (sender, roots) = channel();
         match chunks {
             Some(chunks) => sender.send(Ok(Roots::read(&chunks)?))?,
-            None => swappable(&*self.host)?.export(sender),
+            None => swappable(self.driver.host())?.export(sender),
         }
         let state = next.transition.take_over(roots.recv()??, &|_, _| Ok(()))?;
         Ok(Event::Standby { turn, report: StandbyReport::Switched { program, state } })
     }
 }
 
-fn config(genesis: &Genesis, scheduling: &Scheduling) -> HostConfig {
-    HostConfig { queue_slots_max: QUEUE_SLOTS_MAX, ..genesis.host_config_for(scheduling) }
-}
-
-fn workers(host: &dyn AnyHost) -> std::io::Result<Workers> {
-    Workers::start(host.scheduler(), available_parallelism().unwrap_or(NonZeroUsize::MIN))
+fn overdue(slot: Slot, timeout: Duration, answered: Option<Slot>) -> Failure {
+    let help =
+        answered.map_or(". `--accept-replay` leaves it out if no replica is lost or has ended it", |_| "");
+    format!("the application does not finish slot {slot} within {timeout:?}{help}").into()
 }
 
 fn copy_of(builds: &[Digest]) -> Result<Digest, String> {
