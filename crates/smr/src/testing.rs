@@ -81,28 +81,26 @@
 //! woken ones. Where that leaves a doubt, the test passes and prints a line that begins with `undecided`.
 
 mod release;
-mod replica;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use smr_app::Behaviour;
 use smr_app::host::HostState;
+use smr_app::host::release::Driven as _;
 use smr_app::state::Chunk;
-use smr_app::{
-    AnyHost as _, Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork,
-};
+use smr_app::{Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
-use smr_replica::scheduling::Scheduling;
-use smr_trial::interleavings::{Checker, Recorder};
+use smr_trial::Event;
+use smr_trial::interleavings::{Checker, Schedule};
+use smr_trial::local::{Fresh, LocalReplica, Outcomes};
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 pub use release::Refused;
-use replica::{Fresh, Replica};
 
 /// Executes `commands` one after the other on a new application, and returns the replies.
 ///
@@ -129,7 +127,7 @@ const SOMEONE: ClientId = ClientId(PublicKey([0; 32]));
 /// An application on two replicas.
 pub struct Service<A> {
     make: Box<dyn Fn() -> A>,
-    replicas: [Replica<A>; 2],
+    replicas: [LocalReplica; 2],
     slot: Slot,
     now: Timestamp,
     /// Commands that wait on a condition, by their slot and position.
@@ -138,20 +136,17 @@ pub struct Service<A> {
     /// The state after the last slot.
     checkpoint: Option<Vec<Chunk>>,
     checker: Checker,
-    /// Of the first replica.
-    started: Arc<Recorder>,
+    /// Those that the test has not taken yet.
+    events: Vec<Event>,
     command_bytes_max: u32,
 }
 
 impl<A: Application> Service<A> {
     /// A service that has executed no command. `make` creates a new application, as for [`crate::main`].
     pub fn new(make: impl Fn() -> A + 'static) -> Service<A> {
-        let replicas = [1, 2].map(|seed| Replica::hosting(make(), &Scheduling::auto(), seed));
-        let started = Arc::new(Recorder::default());
-        replicas[0].host.measure(started.clone());
+        let replicas = [1, 2].map(|seed| LocalReplica::seeded(make(), Schedule::Auto, seed));
         Service {
             replicas,
-            started,
             make: Box::new(make),
             slot: Slot(0),
             now: Timestamp(0),
@@ -159,6 +154,7 @@ impl<A: Application> Service<A> {
             woken: Vec::new(),
             checkpoint: None,
             checker: Checker::default(),
+            events: Vec::new(),
             command_bytes_max: COMMAND_BYTES_MAX,
         }
     }
@@ -223,7 +219,7 @@ impl<A: Application> Service<A> {
         let command =
             |(caller, command): (ClientId, C)| HostCommand { caller, command: command.as_ref().into() };
         let commands: Vec<HostCommand> = calls.into_iter().map(command).collect();
-        if self.replicas[0].host.due().is_some_and(|due| due <= self.now) {
+        if self.replicas[0].host().due().is_some_and(|due| due <= self.now) {
             self.execute(Vec::new());
         }
         let bytes_max = self.command_bytes_max as usize;
@@ -244,7 +240,7 @@ impl<A: Application> Service<A> {
     pub fn pass(&mut self, time: Duration) {
         let time_ms = u64::try_from(time.as_millis()).expect("a time that a test can wait for");
         let end = self.now.plus_ms(time_ms);
-        while let Some(due) = self.replicas[0].host.due().filter(|due| *due <= end) {
+        while let Some(due) = self.replicas[0].host().due().filter(|due| *due <= end) {
             self.now = self.now.max(due);
             self.execute(Vec::new());
         }
@@ -254,6 +250,19 @@ impl<A: Application> Service<A> {
     /// Commands that waited on a condition and have ended since the last call, with their replies.
     pub fn woken(&mut self) -> Vec<(String, Reply)> {
         std::mem::take(&mut self.woken)
+    }
+
+    /// The events that commands have appended to `stream` since the last call for it, in order. The stream
+    /// need not be readable.
+    ///
+    /// # Panics
+    /// If the JSON of an event is no `T`.
+    pub fn events<T: DeserializeOwned>(&mut self, stream: &str) -> Vec<T> {
+        let value = |Event { number, json, .. }| {
+            serde_json::from_str(&json)
+                .unwrap_or_else(|error| panic!("event {number} of `{stream}` is {json}: {error}"))
+        };
+        self.events.extract_if(.., |event| event.stream == stream).map(value).collect()
     }
 
     /// The timers and spawned commands that have ended with a fault, by time. Their
@@ -278,17 +287,18 @@ impl<A: Application> Service<A> {
         let [first, second] =
             self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone(), rules.clone())));
         assert_eq!(first, second, "two replicas answer differently to: {what}");
+        self.events.extend(self.replicas[0].appended(slot));
         let [chunks, others] = self.replicas.each_mut().map(|replica| or_panic(replica.checkpoint(slot)));
         assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");
         if slot.0.is_power_of_two() {
-            self.replicas[1] = Replica::hosting((self.make)(), &Scheduling::auto(), slot.0 + 2);
+            self.replicas[1] = LocalReplica::seeded((self.make)(), Schedule::Auto, slot.0 + 2);
             if let Err(why) = self.replicas[1].restore(slot, chunks.clone()) {
                 panic!("the checkpoint after `{what}` cannot be restored: {why}");
             }
         }
         let before = self.checkpoint.replace(chunks);
         self.check(before, &work);
-        let (outcomes, late) = first;
+        let Outcomes { outcomes, late } = first;
         for ((position, outcome), text) in (0..).zip(&outcomes).zip(texts) {
             if outcome.is_none() {
                 self.waiting.insert((slot, position), text);
@@ -313,12 +323,11 @@ impl<A: Application> Service<A> {
 
     /// Panics at a lost update or a deadlock. `before` is the previous checkpoint, if there is one.
     fn check(&mut self, before: Option<Vec<Chunk>>, work: &SlotWork) {
-        let started = self.started.take();
-        if self.replicas[0].is_atomic || !self.checker.wants(work, &started) {
+        let started = self.replicas[0].take_started();
+        if self.replicas[0].host().is_atomic() || !self.checker.wants(work, &started) {
             return;
         }
-        let initial =
-            || or_panic(Replica::hosting((self.make)(), &Scheduling::auto(), 1).checkpoint(Slot(0)));
+        let initial = || or_panic(LocalReplica::seeded((self.make)(), Schedule::Auto, 1).checkpoint(Slot(0)));
         let findings =
             self.checker.check(&mut Fresh(&*self.make), &before.unwrap_or_else(initial), work, &started);
         findings.undecided.iter().for_each(|why| eprintln!("{why}"));
@@ -327,7 +336,7 @@ impl<A: Application> Service<A> {
     }
 }
 
-fn or_panic<T>(result: Result<T, String>) -> T {
+fn or_panic<T>(result: Result<T, impl fmt::Display>) -> T {
     result.unwrap_or_else(|why| panic!("{why}"))
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use smr::testing::{Reply, Service, run, run_interleaved};
-use smr::{Application, Context, RestoreError, State, Table};
+use smr::{Application, Context, RestoreError, State, Stream, StreamOptions, Table};
 
 /// Replies with the number of its commands, and forgets it in each snapshot.
 #[derive(Default)]
@@ -282,4 +282,54 @@ fn commands_and_replies_have_the_limits_of_a_new_service() {
     assert_eq!(service.call("x".repeat(command_max + 1)), "ok");
     assert!(matches!(service.call(format!("reply {reply_max}")), Reply::Answer(_)));
     assert!(matches!(service.call(format!("reply {}", reply_max + 1)), Reply::Fault(_)));
+}
+
+/// Appends each command to a small stream that is not readable, and its length to another one.
+struct Diary {
+    state: State,
+    lines: Stream<str>,
+    lengths: Stream<usize>,
+}
+
+impl Diary {
+    fn new() -> Diary {
+        let mut state = State::new();
+        let lines = state.stream("lines", StreamOptions::new().bytes_max(1024));
+        Diary { lines, lengths: state.stream("lengths", StreamOptions::new().readable()), state }
+    }
+}
+
+impl Application for Diary {
+    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        self.lines.append(&String::from_utf8_lossy(command));
+        self.lengths.append(&command.len());
+        match command {
+            b"refuse" => "error: refused",
+            b"delay" => ctx.after(1000, b"delayed".to_vec()).await.map_or("no", |()| "ok"),
+            _ => "ok",
+        }
+        .into()
+    }
+
+    fn atomic(&self) -> bool {
+        true
+    }
+
+    fn state(&self) -> Option<&State> {
+        Some(&self.state)
+    }
+}
+
+#[test]
+fn a_test_sees_each_committed_event_once() {
+    let mut service = Service::new(Diary::new);
+    service.call("delay");
+    service.call("refuse");
+    let mut service = service.release(Diary::new).unwrap();
+    service.pass(Duration::from_secs(1));
+    assert_eq!(service.events::<String>("lines"), ["delay", "delayed"]);
+    assert_eq!(service.events::<usize>("lengths"), [5, 7]);
+    // The stream keeps fewer than these.
+    service.call_together(["a"; 40]);
+    assert_eq!(service.events::<String>("lines"), ["a"; 40]);
 }

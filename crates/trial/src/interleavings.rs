@@ -1,4 +1,4 @@
-//! Finds lost updates and deadlocks of a program that is not atomic. Both test kits use it.
+//! Finds lost updates and deadlocks of a program that is not atomic. All test kits use it.
 //!
 //! ```text
 //!   state before --commands side by side----> replies, state --\
@@ -10,22 +10,25 @@
 
 mod anomaly;
 mod search;
-mod started;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, CommandResult, HostCommand, LateOutcome, SlotWork};
+use smr_app::{CommandOutcome, CommandResult, HostCommand, HostConfig, LateOutcome, Place, SlotWork};
+use smr_replica::config::Config;
+use smr_replica::scheduling::Scheduling;
 
 pub use anomaly::{Anomaly, Kind};
 use search::{Search, Verdict};
-pub use started::{Recorder, Started};
 
 /// Most commands whose orders are all tried. Of more commands, only the given order is tried, and then pairs.
 pub const ORDERED_MAX: usize = 4;
 
 /// Most commands of a slot that are tried in pairs, and most earlier commands that a command is paired with.
 pub const PAIRED_MAX: usize = 8;
+
+/// Spawned and delayed commands, by their places.
+pub type Started = BTreeMap<Place, HostCommand>;
 
 /// Checks the slots of one test. By default, it checks only slots with several commands.
 #[derive(Debug, Default)]
@@ -136,6 +139,16 @@ pub enum Schedule {
     Auto,
     /// Commands run one after the other.
     Sequential,
+}
+
+impl Schedule {
+    /// With the limits of a new service.
+    pub(crate) fn host_config(self) -> HostConfig {
+        Config::default().host_config(&match self {
+            Schedule::Auto => Scheduling::auto(),
+            Schedule::Sequential => Scheduling::sequential(),
+        })
+    }
 }
 
 /// The result of a slot on a [`Scratch`] replica.

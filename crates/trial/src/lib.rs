@@ -6,12 +6,15 @@
 //! ```
 //!
 //! So replicas share no global variable, and a trial survives a program that exits or hangs.
+//! Each process serves a [`local`] replica; Rust's test kit has two of them in the process of the test.
 //! [`interleavings`] compares commands that ran side by side with their serial orders.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod error;
+mod events;
 pub mod interleavings;
+pub mod local;
 mod messages;
 mod processes;
 mod program;
@@ -20,6 +23,7 @@ pub mod server;
 mod trial;
 
 pub use error::{NotStarted, TrialError};
+pub use events::Event;
 pub use messages::{Endless, Failure};
 pub use program::{Fuzzing, Limits, Machine, Printed, Program};
 pub use trial::{Stopwatch, Times, Trial, Tried};

@@ -102,7 +102,7 @@ pub(crate) struct Executed {
 }
 
 /// A command that will never end.
-#[derive(BorshSerialize, BorshDeserialize)]
+#[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub struct Endless {
     /// The command.
     pub place: Place,

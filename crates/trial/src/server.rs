@@ -1,23 +1,25 @@
 //! The process of a replica in a trial: it applies requests to one host.
 
-mod driven;
+mod requests;
 
 use std::io::{self, BufReader, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::time::Duration;
 use std::{env, panic, thread};
 
 use borsh::BorshDeserialize;
+use smr_app::host::release::driver::Inbox;
 use smr_app::{AnyHost, Application, EventSink, Host, HostConfig};
-use smr_replica::config::Config;
-use smr_replica::scheduling::Scheduling;
 
 use crate::error::NotStarted;
-use crate::messages::{Endless, Hello, Request, SEQUENTIAL, VARIABLE, VERSION};
-use driven::DrivenHost;
+use crate::interleavings::Schedule;
+use crate::local::LocalReplica;
+pub use crate::local::Process;
+use crate::messages::{Hello, Request, SEQUENTIAL, VARIABLE, VERSION};
+use requests::Responder;
 
 /// The exit code of a Rust program that a trial has started like the program of an SDK. Its command does not
 /// show the language.
@@ -34,21 +36,6 @@ pub struct Hosted {
     pub host: Box<dyn AnyHost>,
     /// `None` if the application is part of this process.
     pub process: Option<Box<dyn Process>>,
-}
-
-/// The process of an application in another language. Its host replaces it whenever it exits.
-pub trait Process {
-    /// A command that ends every process, or hangs.
-    fn given_up(&self) -> Option<Endless>;
-
-    /// Why the last processes exited, if several in a row answered nothing.
-    fn trouble(&self) -> Option<String>;
-
-    /// Kills the process after this many further steps of commands.
-    fn kill_after(&self, steps: u32);
-
-    /// Leaves the process without a host. Returns whether it has exited by itself in this time.
-    fn close(&self, time_limit: Duration) -> bool;
 }
 
 /// Whether a trial has started this process.
@@ -72,13 +59,11 @@ pub fn serve_application<A: Application>(name: &str, make: impl FnOnce() -> A) -
 pub fn serve(start: impl FnOnce(HostConfig, EventSink) -> Result<Hosted, NotStarted>) -> ExitCode {
     note_panics();
     let is_sequential = env::var_os(VARIABLE).is_some_and(|value| value == SEQUENTIAL);
-    let scheduling = if is_sequential { Scheduling::sequential() } else { Scheduling::auto() };
-    let (sender, events) = mpsc::channel();
-    let sink = Arc::new(move |event| drop(sender.send(event)));
-    let started = start(Config::default().host_config(&scheduling), sink).and_then(|hosted| {
-        let (is_atomic, has_process) = (hosted.host.is_atomic(), hosted.process.is_some());
-        let hello = Hello { name: hosted.name.clone(), is_atomic, has_process };
-        Ok((hello, DrivenHost::new(hosted, events).map_err(NotStarted::new)?))
+    let schedule = if is_sequential { Schedule::Sequential } else { Schedule::Auto };
+    let inbox = Inbox::default();
+    let started = start(schedule.host_config(), inbox.sink()).and_then(|Hosted { name, host, process }| {
+        let hello = Hello { name, is_atomic: host.is_atomic(), has_process: process.is_some() };
+        Ok((hello, LocalReplica::threaded(host, inbox, process).map_err(NotStarted::new)?))
     });
     match answer_all(started) {
         Ok(()) => ExitCode::SUCCESS,
@@ -89,13 +74,14 @@ pub fn serve(start: impl FnOnce(HostConfig, EventSink) -> Result<Hosted, NotStar
     }
 }
 
-fn answer_all(started: Result<(Hello, DrivenHost), NotStarted>) -> io::Result<()> {
+fn answer_all(started: Result<(Hello, LocalReplica), NotStarted>) -> io::Result<()> {
     let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     socket.local_addr()?;
     socket.write_all(&borsh::to_vec(&(VERSION, started.as_ref().map(|(hello, _)| hello)))?)?;
-    let Ok((_, mut host)) = started else { return Ok(()) };
+    let Ok((_, replica)) = started else { return Ok(()) };
+    let mut responder = Responder::new(replica);
     for request in requests(socket.try_clone()?) {
-        socket.write_all(&host.answer(request)?)?;
+        socket.write_all(&responder.answer(request)?)?;
     }
     Ok(())
 }

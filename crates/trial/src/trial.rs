@@ -22,6 +22,7 @@ use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::TrialError;
+use crate::events::Event;
 use crate::interleavings::{Checker, Findings, Schedule, Started};
 use crate::messages::{Endless, Executed, Failure, Request};
 use crate::program::Program;
@@ -80,6 +81,8 @@ pub struct Tried {
     pub findings: Findings,
     /// The writes of all these commands, each with the first word of its command.
     pub writes: Vec<(String, Write)>,
+    /// The events that they have appended to streams.
+    pub events: Vec<Event>,
     /// Their exceptions and panics.
     pub failures: Vec<Failure>,
     /// The timers and spawned commands that were parked. While commands wait, they are reported later.
@@ -96,6 +99,7 @@ impl Tried {
         self.findings.anomalies.extend(later.findings.anomalies);
         self.findings.undecided.extend(later.findings.undecided);
         self.writes.extend(later.writes);
+        self.events.extend(later.events);
         self.failures.extend(later.failures);
         self.parked.extend(later.parked);
         Tried { outcomes: later.outcomes, took_ms: later.took_ms, ..self }
@@ -171,6 +175,7 @@ impl Trial {
             differences.extend(self.compare_states()?);
         }
         let woken = first.late.into_iter().map(|late| late.outcome).collect();
+        let events = Event::all_in(&first.results);
         let writes =
             first.results.into_iter().flat_map(|it| std::iter::repeat(it.word).zip(it.writes)).collect();
         let (failures, took_ms) = (first.failures, first.took_ms.min(second.took_ms));
@@ -181,6 +186,7 @@ impl Trial {
             differences,
             findings,
             writes,
+            events,
             failures,
             parked,
             took_ms,

@@ -7,9 +7,9 @@ use smr_app::host::JsonNumbers;
 use smr_app::host::release::{Rehearsal, StateCopy};
 use smr_app::{Application, SlotRules};
 use smr_crypto::Digest;
-use smr_replica::scheduling::Scheduling;
+use smr_trial::interleavings::Schedule;
+use smr_trial::local::LocalReplica;
 
-use super::replica::Replica;
 use super::{Service, or_panic};
 
 /// A release that its trial has refused.
@@ -74,15 +74,23 @@ impl<A: Application> Service<A> {
         let chunks = self.checkpoint.clone().unwrap_or_else(|| or_panic(self.replicas[0].checkpoint(slot)));
         let copy =
             StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact };
-        let mut current = Replica::hosting((self.make)(), &Scheduling::auto(), 1);
-        let mut next = Replica::hosting(make(), &Scheduling::auto(), 1);
+        let mut current = LocalReplica::seeded((self.make)(), Schedule::Auto, 1);
+        let mut next = LocalReplica::seeded(make(), Schedule::Auto, 1);
         let chunks = match Rehearsal::new(copy, Behaviour::LATEST).whole(&mut current, &mut next) {
             Ok(chunks) => chunks,
             Err(why) => return Err(Refused { service: Box::new(self), why }),
         };
-        let Service { waiting, woken, checker, command_bytes_max, .. } = self;
-        let mut next =
-            Service { slot, now: time, waiting, woken, checker, command_bytes_max, ..Service::new(make) };
+        let Service { waiting, woken, checker, events, command_bytes_max, .. } = self;
+        let mut next = Service {
+            slot,
+            now: time,
+            waiting,
+            woken,
+            checker,
+            events,
+            command_bytes_max,
+            ..Service::new(make)
+        };
         next.replicas.iter_mut().for_each(|replica| or_panic(replica.restore(slot, chunks.clone())));
         next.checkpoint = Some(chunks);
         let mut rules = SlotRules::of(Behaviour::LATEST);
