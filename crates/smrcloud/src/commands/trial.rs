@@ -80,20 +80,20 @@ impl Try {
         }
         let program =
             Program { command: builds.all[0].command.clone(), printed: Printed::Shown, fuzzing: None };
-        let mut trial = Trial::start(program.clone()).map_err(Trouble::new)?;
-        if self.interleave {
-            trial.interleave();
-        }
+        let trial = Trial::start(program.clone()).map_err(Trouble::new)?;
         let mut session = Session::new(
             trial,
             (!is_described).then_some(program),
             self.command_bytes_max.unwrap_or(LIMITS.command_bytes_max as usize),
         );
+        if self.interleave {
+            session.interleave();
+        }
         let found = match cases.is_empty() {
             true => converse(&mut session, output)?,
             false => check(&mut session, cases, verdict, output)?,
         };
-        let is_good = !(found.failure || self.interleave && found.anomaly);
+        let is_good = !(found.failure || session.interleaves() && found.anomaly);
         Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }

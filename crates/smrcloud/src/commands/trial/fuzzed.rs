@@ -18,11 +18,16 @@ pub(crate) fn histories_in(path: &Path) -> Result<Vec<History>, Trouble> {
 pub(super) fn check(builds: &[Subject], scripts: &[Vec<Case>], output: Output) -> Result<Verdict, Trouble> {
     let is_foreign = |case: &&Case| {
         !case.expected.is_empty()
-            || matches!(case.action, Action::Full(_) | Action::Release(_) | Action::Digest)
+            || matches!(
+                case.action,
+                Action::Full(_) | Action::Release(_) | Action::Digest | Action::Interleave
+            )
     };
     if let Some(Case { at, .. }) = scripts.iter().flatten().find(is_foreign) {
-        return Err(Trouble::new(format!("{at}: `=`, !full, !release and !digest cannot follow {HEADER}"))
-            .help("put them into another file"));
+        return Err(Trouble::new(format!(
+            "{at}: `=`, !full, !interleave, !release and !digest cannot follow {HEADER}"
+        ))
+        .help("put them into another file"));
     }
     let mut verdict = Verdict::default();
     for script in scripts {
@@ -51,12 +56,21 @@ fn history_of(cases: &[Case]) -> History {
                 slot.push(Call::new(client, command.clone()));
                 history.push(Step::Slot(std::mem::take(&mut slot)));
             }
+            Action::Together(commands) => {
+                slot.extend(commands.iter().map(|command| Call::new(client, command.clone())));
+                history.extend((!slot.is_empty()).then(|| Step::Slot(std::mem::take(&mut slot))));
+            }
             Action::As(next) => client = *next,
             Action::PassMs(time_ms) => history.push(Step::PassMs(*time_ms)),
             Action::KillAfter(steps) => history.push(Step::KillAfter(*steps)),
             Action::Restart | Action::Restore => history.push(Step::Restart),
             Action::Reload => history.push(Step::Reload),
-            Action::Fuzz | Action::Flush | Action::Full(_) | Action::Release(_) | Action::Digest => {}
+            Action::Fuzz
+            | Action::Flush
+            | Action::Full(_)
+            | Action::Release(_)
+            | Action::Digest
+            | Action::Interleave => {}
         }
     }
     history.extend((!slot.is_empty()).then_some(Step::Slot(slot)));

@@ -25,6 +25,10 @@ pub(super) enum Action {
         command: Vec<u8>,
         times: u16,
     },
+    /// Commands that run in one slot.
+    Together(Vec<Vec<u8>>),
+    /// As `--interleave`, from here on.
+    Interleave,
     /// Runs the commands of [`Action::Beside`] that no other command follows.
     Flush,
     /// A command that runs as if the state exceeded its limit.
@@ -75,6 +79,10 @@ fn directive(text: &str) -> Result<Action, String> {
             let command = bytes(digits).ok_or("`!beside` takes pairs of hexadecimal digits")?;
             Action::Beside { command, times: 1 }
         }
+        ("together", lists) => {
+            Action::Together(commands(lists).ok_or("`!together` takes a JSON array of arrays of strings")?)
+        }
+        ("interleave", "") => Action::Interleave,
         ("full", command) => Action::Full(command.into()),
         ("pass", time) => Action::PassMs(PASS.read(time).map_err(|bad| format!("`!pass {time}`: {bad}"))?),
         ("as", client) => Action::As(number(client, None)?),
@@ -88,7 +96,8 @@ fn directive(text: &str) -> Result<Action, String> {
         _ => {
             return Err(
                 "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
-                 !declarations, !release [ARG...], !restart, !reload, !fuzz, !beside, !words and !hex".into()
+                 !declarations, !release [ARG...], !restart, !reload, !fuzz, !interleave, !together, !beside, \
+                 !words and !hex".into()
             );
         }
     })
@@ -101,6 +110,11 @@ fn number<T: FromStr<Err: std::fmt::Display>>(text: &str, usual: Option<T>) -> R
 
 fn words(list: &str) -> Option<Vec<u8>> {
     Some(command_of(&serde_json::from_str::<Vec<String>>(list).ok()?, &[]))
+}
+
+fn commands(lists: &str) -> Option<Vec<Vec<u8>>> {
+    let lists: Vec<Vec<String>> = serde_json::from_str(lists).ok()?;
+    Some(lists.iter().map(|words| command_of(words, &[])).collect())
 }
 
 fn bytes(digits: &str) -> Option<Vec<u8>> {
@@ -133,7 +147,16 @@ mod tests {
         assert_eq!("!hex 00fF".parse(), command(&[0, 255]));
         assert_eq!(" !Pass  5 ".parse(), Ok(Line::Act(Action::PassMs(5))));
         assert_eq!("!pass 1m 30s".parse(), Ok(Line::Act(Action::PassMs(90_000))));
-        for wrong in ["!hex 0", "!hex é", "!pass", "!as 256", "!restore now", "&x y", "!words [1]"] {
+        for wrong in [
+            "!hex 0",
+            "!hex é",
+            "!pass",
+            "!as 256",
+            "!restore now",
+            "&x y",
+            "!words [1]",
+            r#"!together ["a"]"#,
+        ] {
             assert!(wrong.parse::<Line>().is_err(), "{wrong}");
         }
     }

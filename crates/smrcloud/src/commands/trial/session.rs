@@ -6,7 +6,7 @@ use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_cloud::timers::ListedTimer;
 use smr_crypto::PublicKey;
 use smr_trial::interleavings::{Anomaly, Findings};
-use smr_trial::{Program, Trial, TrialError, Tried};
+use smr_trial::{Event, Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};
 
@@ -21,6 +21,7 @@ pub(super) struct Session {
     program: Option<Program>,
     command_bytes_max: usize,
     client: u8,
+    interleaves: bool,
     beside: Vec<HostCommand>,
 }
 
@@ -32,6 +33,7 @@ pub(super) struct Report {
     #[serde(flatten)]
     reply: Reply,
     woken: Vec<Reply>,
+    events: Vec<Event>,
     pub(super) parked: Vec<ListedTimer>,
     pub(super) differences: Vec<String>,
     pub(super) anomalies: Vec<Anomaly>,
@@ -47,7 +49,7 @@ struct Reply {
 
 impl Session {
     pub(super) fn new(trial: Trial, program: Option<Program>, command_bytes_max: usize) -> Session {
-        Session { trial, program, command_bytes_max, client: 0, beside: Vec::new() }
+        Session { trial, program, command_bytes_max, client: 0, interleaves: false, beside: Vec::new() }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Report, TrialError> {
@@ -57,6 +59,11 @@ impl Session {
                 self.add(command, 1)?;
                 return self.execute();
             }
+            Action::Together(commands) => {
+                commands.into_iter().try_for_each(|command| self.add(command, 1))?;
+                return self.act(Action::Flush);
+            }
+            Action::Interleave => self.interleave(),
             Action::Flush if self.beside.is_empty() => {}
             Action::Flush => return self.execute(),
             Action::Full(command) => {
@@ -88,6 +95,15 @@ impl Session {
             }
         }
         Ok(Report::new(tried, &[]))
+    }
+
+    pub(super) fn interleave(&mut self) {
+        self.interleaves = true;
+        self.trial.interleave();
+    }
+
+    pub(super) fn interleaves(&self) -> bool {
+        self.interleaves
     }
 
     /// Whether commands wait for [`Action::Flush`] or a further command.
@@ -125,7 +141,16 @@ impl Report {
         let woken = tried.woken.into_iter().map(Some).map(Reply::of).collect();
         let (reply, Findings { anomalies, undecided }) = (beside.pop().unwrap_or_default(), tried.findings);
         let parked = tried.parked.into_iter().map(ListedTimer::from).collect();
-        Report { reply, beside, woken, parked, differences: tried.differences, anomalies, undecided }
+        Report {
+            reply,
+            beside,
+            woken,
+            events: tried.events,
+            parked,
+            differences: tried.differences,
+            anomalies,
+            undecided,
+        }
     }
 
     /// What people read, and what scripts expect.

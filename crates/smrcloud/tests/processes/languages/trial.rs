@@ -53,6 +53,7 @@ fn try_reports_lost_updates_and_deadlocks_and_fails_at_them_only_with_its_flag()
     assert_eq!(tried(&[], "plain", mistakes), (Some(0), both));
     let (code, found) = tried(&["--interleave"], "plain", "ab\nba\n");
     assert_eq!((code, found), (Some(1), json!([["deadlock", ["a[n]", "b[n]"]]])));
+    assert_eq!(tried(&[], "plain", "!interleave\nunlocked\n"), (Some(1), json!([["lost_update", ["a[n]"]]])));
     for script in ["&2 unlocked\n= ok\n= ok\n", "&7 later\nlater\n!pass 5\n"] {
         assert_eq!(tried(&[], "plain", script), (Some(0), json!([["lost_update", ["a[n]"]]])), "{script}");
     }
