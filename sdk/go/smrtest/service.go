@@ -30,6 +30,9 @@ type Service struct {
 	output *json.Decoder
 	woken  []Outcome
 	parked []Parked
+	// events has the JSON texts that the test has not taken yet, by stream.
+	events      map[string][]string
+	interleaves bool
 }
 
 // Start runs the command line of an application until the test ends. Its output goes to the log of the test.
@@ -51,7 +54,7 @@ func Start(t testing.TB, command ...string) *Service {
 	}
 	// The exit code adds nothing: a difference or an early end has failed the test already.
 	t.Cleanup(func() { _ = process.Wait() })
-	return &Service{t: t, input: input, output: json.NewDecoder(output)}
+	return &Service{t: t, input: input, output: json.NewDecoder(output), events: map[string][]string{}}
 }
 
 // Call returns the reply to a verb and its arguments. It fails the test on a fault, or if the command waits.
@@ -92,17 +95,33 @@ func (s *Service) Release(arguments ...string) error {
 // Send returns the outcome of a verb and its arguments.
 func (s *Service) Send(words ...string) Outcome {
 	s.t.Helper()
-	array, err := json.Marshal(words)
-	if err != nil || !utf8.ValidString(strings.Join(words, " ")) {
-		s.t.Fatalf("%q is not UTF-8; use SendRaw", words)
-	}
-	return s.exchange("!words " + string(array))
+	return s.exchange("!words " + s.arrayOf(words))
 }
 
 // SendRaw returns the outcome of a command of any bytes.
 func (s *Service) SendRaw(command []byte) Outcome {
 	s.t.Helper()
 	return s.exchange(fmt.Sprintf("!hex %x", command))
+}
+
+// SendTogether runs commands side by side, and returns their outcomes. A lost update or a deadlock fails the
+// test.
+func (s *Service) SendTogether(commands ...[]string) []Outcome {
+	s.t.Helper()
+	var arrays []string
+	for _, words := range commands {
+		arrays = append(arrays, s.arrayOf(words))
+	}
+	report := s.ask("!together [" + strings.Join(arrays, ",") + "]")
+	return append(report.Beside, report.Outcome)[:len(commands)]
+}
+
+// Interleave also runs each later command beside itself and beside the last ones, on a copy of the state.
+// From now on, each lost update or deadlock fails the test.
+func (s *Service) Interleave() {
+	s.t.Helper()
+	s.exchange("!interleave")
+	s.interleaves = true
 }
 
 // Pass lets agreed time pass, for timers and for waits with a timeout.
@@ -137,6 +156,19 @@ func (s *Service) Parked() []Parked {
 	return parked
 }
 
+// Events returns the values that commands have appended to a stream since the last call for it.
+func Events[T any](s *Service, stream string) []T {
+	s.t.Helper()
+	values := make([]T, len(s.events[stream]))
+	for i, text := range s.events[stream] {
+		if err := jsonvalue.Unmarshal([]byte(text), &values[i]); err != nil {
+			s.t.Fatalf("the event %.200s of %q does not fit %T: %v", text, stream, values[i], err)
+		}
+	}
+	delete(s.events, stream)
+	return values
+}
+
 // Parked is a timer or spawned command that ended with a fault. Only a timer of SetTimer has a name.
 type Parked struct {
 	Name    string `json:"name"`
@@ -159,6 +191,15 @@ func (s *Service) replyOf(words []string, outcome Outcome) string {
 	return outcome.Reply
 }
 
+func (s *Service) arrayOf(words []string) string {
+	s.t.Helper()
+	array, err := json.Marshal(words)
+	if err != nil || !utf8.ValidString(strings.Join(words, " ")) {
+		s.t.Fatalf("%q is not UTF-8; use SendRaw", words)
+	}
+	return string(array)
+}
+
 func (s *Service) requireWord(what, word string) {
 	s.t.Helper()
 	if word == "" || strings.ContainsFunc(word, unicode.IsSpace) {
@@ -175,12 +216,22 @@ func refusalIn(reply string) error {
 
 func (s *Service) exchange(line string) Outcome {
 	s.t.Helper()
-	var report struct {
-		Outcome
-		Woken       []Outcome `json:"woken"`
-		Parked      []Parked  `json:"parked"`
-		Differences []string  `json:"differences"`
-	}
+	return s.ask(line).Outcome
+}
+
+// report is a line of `smrcloud try --json`.
+type report struct {
+	Outcome
+	Beside, Woken          []Outcome
+	Parked                 []Parked
+	Events                 []struct{ Stream, JSON string }
+	Anomalies              []struct{ Message string }
+	Differences, Undecided []string
+}
+
+func (s *Service) ask(line string) report {
+	s.t.Helper()
+	var report report
 	_, err := fmt.Fprintln(s.input, line)
 	if err == nil {
 		err = s.output.Decode(&report)
@@ -193,5 +244,25 @@ func (s *Service) exchange(line string) Outcome {
 	}
 	s.woken = append(s.woken, report.Woken...)
 	s.parked = append(s.parked, report.Parked...)
-	return report.Outcome
+	for _, event := range report.Events {
+		s.events[event.Stream] = append(s.events[event.Stream], event.JSON)
+	}
+	if s.interleaves || len(report.Beside) > 0 {
+		s.requireSerial(report)
+	}
+	return report
+}
+
+func (s *Service) requireSerial(report report) {
+	s.t.Helper()
+	for _, doubt := range report.Undecided {
+		s.t.Log(doubt)
+	}
+	var messages []string
+	for _, anomaly := range report.Anomalies {
+		messages = append(messages, anomaly.Message)
+	}
+	if len(messages) > 0 {
+		s.t.Fatalf("commands interfere:\n%s", strings.Join(messages, "\n"))
+	}
 }

@@ -92,6 +92,36 @@ func TestAMistakeFailsTheTest(t *testing.T) {
 	}
 }
 
+func TestCommandsThatInterfereSideBySideFailTheTest(t *testing.T) {
+	inner := &recorder{TB: t}
+	service, pause := smrtest.Start(inner, stub), []string{"pause", "a", "0"}
+	for i, run := range []func(){
+		func() { service.SendTogether(pause, pause) },
+		func() { service.Interleave(); service.Call(pause...) },
+	} {
+		inner.failure = ""
+		var test sync.WaitGroup
+		test.Go(run)
+		test.Wait()
+		if !strings.Contains(inner.failure, "lost update") {
+			t.Errorf("case %d: got %q", i, inner.failure)
+		}
+	}
+}
+
+func TestEachCommittedEventIsSeenOnce(t *testing.T) {
+	service := smrtest.Start(t, stub, "atomic")
+	got := service.SendTogether([]string{"do", "emit 1", "emit 2"}, []string{"do", "emit 3", "refuse"})
+	if !slices.Equal(got, []smrtest.Outcome{{Reply: "ok"}, {Reply: "error: refused"}}) {
+		t.Errorf("got %+v", got)
+	}
+	for _, want := range [][]int{{1, 2}, nil} {
+		if got := smrtest.Events[int](service, "events"); !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
 type recorder struct {
 	testing.TB
 	failure string

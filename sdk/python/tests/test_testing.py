@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from smrcloud import Refusal
-from smrcloud.testing import Differences, Fault, Outcome, ReleaseRefused, Service
+from smrcloud.testing import Anomaly, Differences, Fault, Outcome, ReleaseRefused, Service
 
 ROOT = Path(__file__).parents[3]
 
@@ -50,6 +50,27 @@ def test_faults_and_differences_are_raised(stub: Service) -> None:
         stub.call("fail", "key")
     with pytest.raises(Differences):
         stub.call("pid")
+
+
+def test_commands_that_interfere_side_by_side_are_raised(stub: Service) -> None:
+    assert stub.call_together(["echo", "a b"], ["take", "k"]) == [Outcome("a b"), Outcome(None)]
+    with pytest.raises(Anomaly, match="lost update"):
+        stub.call_together(["pause", "a", "0"], ["pause", "a", "0"])
+    assert stub.call("pause", "b", "0") == "ok"
+    stub.interleave()
+    with pytest.raises(Anomaly, match=r"items\[c\]"):
+        stub.call("pause", "c", "0")
+
+
+def test_a_test_sees_each_committed_event_once() -> None:
+    with Service(sys.executable, ROOT / "sdk/python/tools/stub.py", "atomic") as stub:
+        stub.call("do", "emit [1]", "emit [2]")
+        stub.call("do", "emit [3]", "refuse")
+        stub.restore()
+        stub.call("do", "emit [4]")
+        assert stub.events("other") == []
+        assert stub.events("events", tuple[int]) == [(1,), (2,), (4,)]
+        assert stub.events("events") == []
 
 
 def test_a_test_chooses_the_rules_and_sees_parked_timers() -> None:

@@ -22,6 +22,8 @@ export class Service implements AsyncDisposable {
   readonly #closed: Promise<unknown>;
   readonly #woken: Outcome[] = [];
   readonly #parked: Parked[] = [];
+  #events: Appended[] = [];
+  #interleaves = false;
   #log = "";
 
   /** @param command The command line of the application, such as `["node", "clinic.js"]`. */
@@ -51,6 +53,23 @@ export class Service implements AsyncDisposable {
         ? `!hex ${Buffer.from(command).toString("hex")}`
         : `!words ${JSON.stringify(command.map(checkText))}`,
     );
+  }
+
+  /** Runs commands side by side. Rejects with an `AnomalyError` if they interfere. */
+  async callTogether(commands: readonly (readonly string[])[]): Promise<Outcome[]> {
+    if (commands.length === 0) return [];
+    const lists = commands.map((words) => words.map(checkText));
+    const report = await this.#exchange(`!together ${JSON.stringify(lists)}`);
+    return [...report.beside, report].map(({ reply, fault }) => ({ reply, fault }));
+  }
+
+  /**
+   * Also runs each later command beside itself and beside the last ones, on a copy of the state. From now on,
+   * every method rejects with an `AnomalyError` if commands interfere.
+   */
+  async interleave(): Promise<void> {
+    this.#interleaves = true;
+    await this.#exchange("!interleave");
   }
 
   /** As `Client.command`. Gives `undefined` if the command waits, and a `FaultError` if it fails. */
@@ -101,6 +120,15 @@ export class Service implements AsyncDisposable {
     return this.#parked.splice(0);
   }
 
+  /** The values that commands have appended to `stream` since the last call for it. */
+  events<Value>(stream: string, schema: Schema<unknown, Value>): Value[];
+  events(stream: string): unknown[];
+  events(stream: string, schema?: Schema): unknown[] {
+    const values = this.#events.filter((event) => event.stream === stream).map(({ json }) => readValue(json));
+    this.#events = this.#events.filter((event) => event.stream !== stream);
+    return schema ? values.map((value) => checkParsed(schema, value, mismatchOf("the event"))) : values;
+  }
+
   async close(): Promise<void> {
     this.#process.stdin.end();
     await this.#closed;
@@ -126,7 +154,13 @@ export class Service implements AsyncDisposable {
     const report = JSON.parse(line.value) as Report;
     this.#woken.push(...report.woken.map(({ reply, fault }) => ({ reply, fault })));
     this.#parked.push(...(report.parked ?? []));
+    for (const event of report.events ?? []) this.#events.push(event);
     if (report.differences.length > 0) throw new DifferenceError(report.differences);
+    if (this.#interleaves || report.beside.length > 0) {
+      for (const doubt of report.undecided) this.#note(`${doubt}\n`);
+      const messages = report.anomalies.map(({ message }) => message);
+      if (messages.length > 0) throw new AnomalyError(messages.join("\n"));
+    }
     return report;
   }
 
@@ -146,6 +180,7 @@ export interface ServiceOptions {
   strict?: boolean;
 }
 
+/** A command that waits has neither a reply nor a fault. */
 export interface Outcome {
   reply: string | null;
   fault: string | null;
@@ -176,9 +211,24 @@ export class DifferenceError extends Error {
   }
 }
 
+/** Commands that ran side by side have lost an update or deadlocked. */
+export class AnomalyError extends Error {
+  override readonly name = "AnomalyError";
+}
+
+interface Appended {
+  stream: string;
+  json: string;
+}
+
 interface Report extends Outcome {
   woken: Outcome[];
   /** Absent before SMRCloud 0.4.0. */
   parked?: Parked[];
+  /** Absent before SMRCloud 0.4.0. */
+  events?: Appended[];
+  beside: Outcome[];
   differences: string[];
+  anomalies: { message: string }[];
+  undecided: string[];
 }

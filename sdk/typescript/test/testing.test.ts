@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { DifferenceError, FaultError, Service } from "smrcloud/testing";
+import { AnomalyError, DifferenceError, FaultError, Service } from "smrcloud/testing";
 import { z } from "zod";
 
 import { CARELESS, ORDINARY } from "./host.js";
@@ -31,6 +31,32 @@ test("a test controls time, caller and bytes, and learns of differences", async 
   assert.notEqual(await caller(), first);
   assert.equal(await stub.call(Buffer.from("xyz")), "zyx");
   await assert.rejects(stub.call(["pid"]), DifferenceError);
+});
+
+test("commands that interfere side by side are rejected", async () => {
+  await using stub = new Service([".build/stub"]);
+  const outcomes = await stub.callTogether([
+    ["echo", "a b"],
+    ["take", "k"],
+  ]);
+  assert.deepEqual(
+    outcomes.map(({ reply }) => reply),
+    ["a b", null],
+  );
+  const pause = ["pause", "a", "0"];
+  await assert.rejects(stub.callTogether([pause, pause]), AnomalyError);
+  assert.equal(await stub.call(pause), "ok");
+  await stub.interleave();
+  await assert.rejects(stub.call(pause), /lost update.*items\[a\]/);
+});
+
+test("a test sees each committed event once", async () => {
+  await using stub = new Service([".build/stub", "atomic"]);
+  await stub.call(["do", "emit 1", "emit 2"]);
+  await stub.call(["do", "emit 3", "refuse"]);
+  assert.deepEqual(stub.events("other"), []);
+  assert.deepEqual(stub.events("events", z.number().transform(String)), ["1", "2"]);
+  assert.deepEqual(stub.events("events"), []);
 });
 
 test("a forgotten await is the same fault in both processes, and leaves no lock or write", async () => {

@@ -6,7 +6,8 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping
+import sys
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -16,7 +17,7 @@ from ._codec import milliseconds
 from ._errors import REFUSAL_PREFIX, Refusal
 from ._values import read_value, write_value
 
-__all__ = ["Differences", "Fault", "Outcome", "Parked", "ReleaseRefused", "Service"]
+__all__ = ["Anomaly", "Differences", "Fault", "Outcome", "Parked", "ReleaseRefused", "Service"]
 
 _T = TypeVar("_T")
 
@@ -51,6 +52,8 @@ class Service:
         self._output = self._process.stdout
         self._woken: list[Outcome] = []
         self._parked: list[Parked] = []
+        self._events: dict[str, list[str]] = {}
+        self._interleaves = False
 
     def __enter__(self) -> Service:
         return self
@@ -65,6 +68,20 @@ class Service:
     def call_raw(self, command: bytes) -> str | None:
         """As `call`, for the bytes of a command."""
         return self._call(f"!hex {command.hex()}")
+
+    def call_together(self, *commands: Sequence[str]) -> list[Outcome]:
+        """Runs commands side by side, each a list of words. Raises `Anomaly` if they interfere."""
+        if any(isinstance(command, str) for command in commands):
+            raise TypeError('each command is a list of words, such as ["take", "book"]')
+        return self._exchange(f"!together {json.dumps(commands)}") if commands else []
+
+    def interleave(self) -> None:
+        """Also runs each later command beside itself and beside the last ones, on a copy of the state.
+
+        From now on, every method raises `Anomaly` if commands interfere.
+        """
+        self._exchange("!interleave")
+        self._interleaves = True
 
     @overload
     def command(self, verb: str, arguments: Mapping[str, object] = ..., *, result: type[_T]) -> _T: ...
@@ -108,6 +125,14 @@ class Service:
         parked, self._parked = self._parked, []
         return parked
 
+    @overload
+    def events(self, stream: str, event: type[_T]) -> list[_T]: ...
+    @overload
+    def events(self, stream: str, event: object = None) -> list[Any]: ...
+    def events(self, stream: str, event: object = None) -> list[Any]:
+        """The values that commands appended to `stream` since the last call for it, as the type `event`."""
+        return [read_value(text, event) for text in self._events.pop(stream, [])]
+
     def close(self) -> None:
         """Ends the processes."""
         with suppress(BrokenPipeError):
@@ -119,12 +144,12 @@ class Service:
         self._output.close()
 
     def _call(self, line: str) -> str | None:
-        outcome = self._exchange(line)
+        [outcome] = self._exchange(line)
         if outcome.fault is not None:
             raise Fault(outcome.fault)
         return outcome.reply
 
-    def _exchange(self, line: str) -> Outcome:
+    def _exchange(self, line: str) -> list[Outcome]:
         with suppress(BrokenPipeError):
             self._input.write(f"{line}\n".encode())
             self._input.flush()
@@ -133,12 +158,18 @@ class Service:
             raise RuntimeError(f"`smrcloud try` ended with code {self._process.wait()}; see standard error")
         report = json.loads(answer)
         self._woken += (Outcome(each["reply"], each["fault"]) for each in report["woken"])
-        # SMRCloud 0.3.0 parks nothing.
+        # SMRCloud 0.3.0 reports no parked timers and no events.
         for each in report.get("parked", ()):
             self._parked.append(Parked(each["name"], each["command"], each["reason"]))
+        for each in report.get("events", ()):
+            self._events.setdefault(each["stream"], []).append(each["json"])
         if report["differences"]:
             raise Differences("\n".join(report["differences"]))
-        return Outcome(report["reply"], report["fault"])
+        if self._interleaves or report["beside"]:
+            sys.stderr.writelines(f"{doubt}\n" for doubt in report["undecided"])
+            if report["anomalies"]:
+                raise Anomaly("\n".join(each["message"] for each in report["anomalies"]))
+        return [Outcome(each["reply"], each["fault"]) for each in [*report["beside"], report]]
 
 
 def _one_word(text: str) -> str:
@@ -149,7 +180,7 @@ def _one_word(text: str) -> str:
 
 @dataclass(frozen=True)
 class Outcome:
-    """The end of a command: a reply or a fault."""
+    """The end of a command: a reply or a fault. A command that waits has neither."""
 
     reply: str | None
     fault: str | None = None
@@ -166,6 +197,10 @@ class Parked:
 
 class Differences(AssertionError):
     """The application is not deterministic. The text has a line for each difference."""
+
+
+class Anomaly(AssertionError):
+    """Commands that ran side by side lost an update or deadlocked. The text has a line for each case."""
 
 
 class Fault(Exception):

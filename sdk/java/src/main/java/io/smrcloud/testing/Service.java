@@ -11,13 +11,16 @@ import java.io.UncheckedIOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
@@ -38,6 +41,8 @@ public final class Service implements AutoCloseable {
   private final Thread log;
   private final List<Outcome> woken = new ArrayList<>();
   private final List<Parked> parked = new ArrayList<>();
+  private final Map<String, List<String>> events = new HashMap<>();
+  private boolean interleaves;
 
   private Service(Process process) {
     this.process = process;
@@ -110,6 +115,22 @@ public final class Service implements AutoCloseable {
     return exchange("!hex " + HexFormat.of().formatHex(command));
   }
 
+  /** Runs commands side by side. A lost update or a deadlock fails the test. */
+  public List<Outcome> submitTogether(List<List<String>> commands) {
+    JsonNode report = report("!together " + JsonMapper.shared().writeValueAsString(commands));
+    var all = Stream.concat(report.path("beside").valueStream(), Stream.of(report));
+    return all.limit(commands.size()).map(Service::outcome).toList();
+  }
+
+  /**
+   * Also runs each later command beside itself and beside the last ones, on a copy of the state.
+   * From now on, each lost update or deadlock fails the test.
+   */
+  public void interleave() {
+    exchange("!interleave");
+    interleaves = true;
+  }
+
   /** Lets agreed time pass, for timers and timeouts. */
   public void pass(Duration time) {
     exchange("!pass " + time.toMillis());
@@ -139,6 +160,16 @@ public final class Service implements AutoCloseable {
     return failed;
   }
 
+  /** The values that commands have appended to a stream since the last call for it. */
+  public <E> List<E> events(String stream, Class<E> type) {
+    return takeEvents(stream, Json.MAPPER.readerFor(type));
+  }
+
+  /** The same for values of a generic type. */
+  public <E> List<E> events(String stream, TypeReference<E> type) {
+    return takeEvents(stream, Json.MAPPER.readerFor(type));
+  }
+
   @Override
   public void close() {
     try {
@@ -152,6 +183,11 @@ public final class Service implements AutoCloseable {
     } finally {
       process.destroyForcibly();
     }
+  }
+
+  private <E> List<E> takeEvents(String stream, ObjectReader reader) {
+    var texts = Stream.ofNullable(events.remove(stream)).flatMap(List::stream);
+    return texts.map(text -> Json.<E>read(reader, text.getBytes(UTF_8))).toList();
   }
 
   private byte[] named(String verb, Object arguments) {
@@ -182,17 +218,38 @@ public final class Service implements AutoCloseable {
   }
 
   private Outcome exchange(String line) {
+    return outcome(report(line));
+  }
+
+  private JsonNode report(String line) {
     JsonNode report = JsonMapper.shared().readTree(ask(line));
     report.path("woken").forEach(ended -> woken.add(outcome(ended)));
     report
         .path("parked")
         .forEach(timer -> parked.add(Json.MAPPER.treeToValue(timer, Parked.class)));
+    for (JsonNode event : report.path("events")) {
+      var texts =
+          events.computeIfAbsent(event.path("stream").asString(), name -> new ArrayList<>());
+      texts.add(event.path("json").asString());
+    }
     var differences = report.path("differences").valueStream().map(JsonNode::asString).toList();
     if (!differences.isEmpty()) {
       throw new AssertionError(
           "the two processes differ at " + line + ":\n" + String.join("\n", differences));
     }
-    return outcome(report);
+    if (interleaves || !report.path("beside").isEmpty()) {
+      requireSerial(report);
+    }
+    return report;
+  }
+
+  private static void requireSerial(JsonNode report) {
+    report.path("undecided").forEach(doubt -> System.err.println(doubt.asString()));
+    var messages =
+        report.path("anomalies").valueStream().map(one -> one.path("message").asString()).toList();
+    if (!messages.isEmpty()) {
+      throw new AssertionError(String.join("\n", messages));
+    }
   }
 
   private String ask(String line) {

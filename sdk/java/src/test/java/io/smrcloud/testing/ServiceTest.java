@@ -54,6 +54,30 @@ class ServiceTest {
   }
 
   @Test
+  void commandsThatInterfereSideBySideFailTheTest() {
+    try (var service = Service.start(List.of(".build/stub"))) {
+      var pause = List.of("pause", "a", "0");
+      var together =
+          assertThrows(AssertionError.class, () -> service.submitTogether(List.of(pause, pause)));
+      assertTrue(together.getMessage().startsWith("lost update"), together.getMessage());
+      service.interleave();
+      var alone = assertThrows(AssertionError.class, () -> service.call("pause", "b", "0"));
+      assertTrue(alone.getMessage().contains("items[b]"), alone.getMessage());
+    }
+  }
+
+  @Test
+  void testsSeeEachCommittedEventOnce() {
+    try (var service = Service.start(List.of(".build/stub", "atomic"))) {
+      var commands = List.of(List.of("do", "emit 1", "emit 2"), List.of("do", "emit 3", "refuse"));
+      var replies = service.submitTogether(commands).stream().map(Outcome::reply).toList();
+      assertEquals(List.of("ok", "error: refused"), replies);
+      assertEquals(List.of(1, 2), service.events("events", Integer.class));
+      assertEquals(List.of(), service.events("events", Integer.class));
+    }
+  }
+
+  @Test
   void theClinicKeepsItsQueueThroughRestores() {
     try (var clinic = Service.start(List.of(".build/clinic"))) {
       assertEquals("error: no such slot", clinic.call("book", "mon", "Ann"));
