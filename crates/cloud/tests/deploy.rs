@@ -146,7 +146,8 @@ async fn a_deployment_that_fails_says_why_and_leaves_nothing_running() {
     assert!(error.to_string().contains("no such file"), "{error}");
 
     let blueprint = blueprint("builtin = \"kv\"");
-    let wrong = DeployOptions { binary: PathBuf::from("/bin/false"), ..options };
+    let mut wrong = options;
+    wrong.machine.binary = PathBuf::from("/bin/false");
     let mut started = 0;
     let count = |step| started += usize::from(matches!(step, Progress::Started { .. }));
     let error = deploy(&home, &blueprint, &wrong, &provider, count, pending()).await.unwrap_err();

@@ -35,7 +35,7 @@ impl Operation for Backup<'_> {
         let on_step = |step| match step {
             Step::Checkpoint => follower.count(0, None, "the service takes a checkpoint"),
             Step::Written { sections, of } => {
-                follower.count(sections.into(), Some(of.into()), "parts of the state")
+                follower.count(sections.into(), Some(of.into()), "parts of the state");
             }
         };
         let file = self.file.take().expect("it is performed once");

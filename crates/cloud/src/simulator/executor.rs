@@ -213,7 +213,8 @@ impl World {
                 location: if machine.runs { Location::Here } else { Location::Ended },
                 public: machine.has_directory.then_some(file),
                 is_current: true,
-                process: self.has_agents.then(|| machine.process()),
+                process: (self.has_agents && !World::is_uninstalled(replica, record))
+                    .then(|| machine.process()),
                 has_genesis: machine.has_genesis,
                 ..Seen::out_of_reach()
             },
