@@ -87,7 +87,7 @@ pub(super) fn variables(service: &ServiceDir) -> Variables {
     let pairs = pairs.filter(|(name, _)| environment::names().any(|known| known == *name));
     let tpm = command_line.split('\0').skip_while(|word| *word != "--tpm").nth(1);
     // A supervisor in the background always has the flag.
-    let usual = DeployOptions::new(PathBuf::new(), PathBuf::new()).tpm.to_string();
+    let usual = DeployOptions::new(PathBuf::new(), PathBuf::new()).machine.tpm.to_string();
     let tpm = tpm.filter(|device| *device != usual);
     let pairs = pairs.chain(tpm.map(|device| (TPM, device)));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

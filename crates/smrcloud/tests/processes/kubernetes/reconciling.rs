@@ -41,7 +41,7 @@ fn extended_a_service_outlasts_all_its_objects_and_ends_with_its_namespace() {
     let listed = format!("kubectl get {objects} -o name");
     cluster.until(&listed, "smrcloud-supervisor-kv");
     let before = cluster.run(&listed);
-    cluster.run(&format!("kubectl delete {objects} --cascade orphan --wait=false"));
+    cluster.run(&format!("kubectl delete {objects} --cascade=orphan --wait=false"));
     cluster.until("kubectl events --for smr/kv | grep -c 'the StatefulSet .* was missing'", "3");
     cluster.until(&listed, &before);
     cluster.await_ready("kv");
