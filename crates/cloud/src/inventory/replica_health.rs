@@ -50,13 +50,15 @@ pub(crate) enum Part {
     None,
 }
 
+const MISREPORTS: &str = "it reports as replica";
+
 impl ReplicaState {
     /// A report counts only for the replica that was asked. A liar could otherwise accuse another one.
     pub(crate) fn answered(replica: ReplicaId, status: NodeStatus) -> ReplicaState {
         if status.replica == replica {
             return ReplicaState::Up { status: Box::new(status) };
         }
-        ReplicaState::Down { reason: format!("it reports as replica {}", status.replica), is_away: false }
+        ReplicaState::Down { reason: format!("{MISREPORTS} {}", status.replica), is_away: false }
     }
 }
 
@@ -103,6 +105,11 @@ impl ReplicaHealth {
             Some(NodePhase::CatchingUp) => Part::Late,
             Some(NodePhase::Rejoining | NodePhase::Healing | NodePhase::Halted) | None => Part::None,
         }
+    }
+
+    /// Whether the replica answers, but under the number of another one. It may still vote.
+    pub(crate) fn misreports(&self) -> bool {
+        matches!(&self.state, ReplicaState::Down { reason, .. } if reason.starts_with(MISREPORTS))
     }
 
     pub(crate) fn has_ended(&self) -> bool {

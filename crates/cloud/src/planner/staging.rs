@@ -182,6 +182,7 @@ impl<'a> Round<'a> {
             if seen.location == Location::Here
                 && seen.has_genesis
                 && health.status().is_none()
+                && !health.misreports()
                 && self.outlasts(Condition::Silent { replica: health.replica, pid: seen.pid }, timeout)
             {
                 for action in [Action::CheckStart, Action::Stop, Action::Start] {
