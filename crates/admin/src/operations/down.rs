@@ -50,7 +50,8 @@ fn for_customer(service: &Service<'_>, removed: &Removed) -> Answer {
     let warning = |Left { place, replica, .. }: &Left| {
         format!("the place {place} is out of reach, so replica {replica} stays there")
     };
-    let (name, endings, kept) = (removed.name.clone(), removed.endings.clone(), removed.kept.clone());
+    let (name, endings) = (removed.name.clone(), removed.endings.clone());
+    let kept = removed.kept.as_ref().map(|_| "the offer".into());
     let own = Removed { name, endings, kept, left: Vec::new(), disks: Vec::new() };
     let answer = service.answer(&own, &words(&own));
     Answer { warnings: removed.left.iter().map(warning).collect(), text: fitted(&answer.text), ..answer }
