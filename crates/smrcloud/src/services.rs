@@ -66,7 +66,7 @@ pub(crate) fn service(text: &str) -> Result<(ServiceDir, Record), Trouble> {
              with, and `smrcloud up FILE` deploys it. A service at an offer needs --at URL",
             home.path().display()
         )),
-        known => trouble.help(format!("there are: {}", known.join(", "))),
+        known => trouble.help(format!("there are: {}. A service at an offer needs --at URL", known.join(", "))),
     })
 }
 

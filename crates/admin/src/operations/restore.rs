@@ -2,7 +2,7 @@
 
 use futures_util::future::{Either, select};
 use smr_cloud::restore::{Backup, restore};
-use smr_cloud::{DeployOptions, ProgramSource};
+use smr_cloud::{DeployOptions, ProgramSource, Progress};
 use smr_plan::Blueprint;
 
 use crate::error::Error;
@@ -24,6 +24,12 @@ impl Restore<'_> {
     pub async fn begin(self, service: &Service<'_>) -> Result<DeployOptions, Error> {
         let &Service { home, provider, options, follower, .. } = service;
         let Some(passphrase) = self.passphrase else {
+            for verb in self.backup.paused_verbs() {
+                let text = format!(
+                    "{verb:?} is paused in the backup, but runs under a new key, and so do its timers"
+                );
+                follower.progress(Progress::Warning { text });
+            }
             return Ok(DeployOptions { initial: Some(self.backup.initial_state()), ..options.clone() });
         };
         let restoring = Box::pin(restore(home, &self.backup, self.blueprint, options, provider, passphrase));

@@ -8,8 +8,8 @@ use smr_admin::operations::apply::{Apply, Rehearse};
 use smr_admin::operations::backup::Backup;
 use smr_admin::operations::down::Down;
 use smr_admin::operations::rescue;
-use smr_admin::{Answer, Customer, Operation, Service as Target, request_of};
-use smr_cloud::{Consent, DeployOptions, Losses, ProgramSource, Wish};
+use smr_admin::{Answer, Customer, Error, Operation, Service as Target, request_of};
+use smr_cloud::{Consent, DeployError, DeployOptions, Losses, ProgramSource, Wish};
 use smr_offer_state::commands::ListAccounts;
 use smr_offer_state::{Open, Outcome, ReleaseChoices, Rescue, Service, Work};
 use smr_plan::{Blueprint, Durability};
@@ -27,6 +27,9 @@ impl Controller {
         let mut outcome = match self.attempt(service, open, &follower).await {
             Ok(outcome) => outcome,
             Err(Failure::Ledger(refusal)) => return Err(refusal.into()),
+            Err(Failure::Operation(Error::Deploy(DeployError::Interrupted))) => {
+                failed("the operation was cancelled; `releases` shows which program runs".to_owned())
+            }
             Err(Failure::Operation(error)) => failed(error.cause()),
             Err(error) => failed(error.to_string()),
         };

@@ -190,12 +190,14 @@ async fn a_service_in_memory_is_restored_under_a_new_key_also_if_a_replica_is_do
     let old = Deployed::up(PBFT);
     let useless = old.run(&["backup", "kv", "kv.backup", "--with-keys", "--passphrase-file", "/dev/null"]);
     assert!(!useless.status.success(), "{}", said(&useless));
+    assert!(old.run(&["pause", "kv", "other"]).status.success());
     old.kill(3);
     let made = back_up(&old, &[]).await;
     let new = Deployed::described(PBFT);
     let restored = new.run(&["restore", path(&made.file)]);
     assert!(restored.status.success(), "{}", said(&restored));
     assert!(said(&restored).contains("clients need the new descriptor"), "{}", said(&restored));
+    assert!(said(&restored).contains("is paused in the backup"), "{}", said(&restored));
     assert_ne!(new.descriptor().service_key, old.descriptor().service_key);
     judge(&made, &new.descriptor()).await;
     // A replica that starts again begins with the same state.

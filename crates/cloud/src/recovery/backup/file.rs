@@ -255,6 +255,11 @@ impl Backup {
         &self.contents.record
     }
 
+    /// Those with a pause or a quarantine. Neither is part of [`Backup::initial_state`].
+    pub fn paused_verbs(&self) -> impl Iterator<Item = String> {
+        self.system.confirmation.quarantines.paused(self.system.time).map(|(scope, _)| scope.verb)
+    }
+
     /// The application's part of the state, for a service under a new key.
     pub fn initial_state(&self) -> InitialState {
         self.initial.clone()

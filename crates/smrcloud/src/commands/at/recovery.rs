@@ -48,7 +48,10 @@ impl At<'_> {
             return Err(Trouble::new("the backup has arrived damaged"));
         }
         to.finish()?;
-        let text = format!("{}\nThe offer keeps it as backup {}.", answer.text, made.id);
+        let text = format!(
+            "{}\nThe offer keeps it as backup {}, and restores it if you add --at.",
+            answer.text, made.id
+        );
         let answer = with_fields(Answer { text, ..answer }, &json!({ "file": file.display().to_string() }));
         arguments.show(&with_fields(answer, &made), &target, self.output)
     }
