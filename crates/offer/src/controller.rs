@@ -146,7 +146,7 @@ impl Controller {
             };
             let is_gone = tokio::select! {
                 is_gone = self.operate(&service, &open) => is_gone?,
-                never = measure(&mut supervision) => match never {},
+                never = self.accompany(&open.work, &mut supervision) => match never {},
             };
             if is_gone {
                 return Ok(());
@@ -205,6 +205,14 @@ impl Controller {
         };
         self.dir.lock_between_repairs().await.map_err(Failure::of)?;
         Ok(Some((service, open, turn)))
+    }
+
+    /// A change of members waits for replicas that have exited, and only a supervisor starts them again.
+    async fn accompany(&self, work: &Work, supervision: &mut Option<Supervision<'_>>) -> Infallible {
+        match work {
+            Work::Replace(_) | Work::Request { .. } | Work::Move => self.supervise(supervision).await,
+            _ => measure(supervision).await,
+        }
     }
 
     async fn supervise(&self, supervision: &mut Option<Supervision<'_>>) -> Infallible {
