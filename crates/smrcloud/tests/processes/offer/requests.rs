@@ -30,6 +30,7 @@ async fn commands_answer_alike_at_an_offer_and_an_operation_that_hangs_is_cancel
         assert_eq!(here.lines().last(), there.lines().last(), "{command}");
     }
     let [here, there] = both("status shop --json").map(|text| serde_json::from_str::<Value>(&text).unwrap());
+    scene.project.run("smrcloud down shop --erase");
     assert!(here.as_object().unwrap().keys().all(|field| there.get(field).is_some()), "{there}");
     assert_eq!([&there["group"]["name"], &there["service"]["name"]], ["shop"; 2]);
     assert!(!["service-0", "/first"].iter().any(|own| there.to_string().contains(own)), "{there}");
