@@ -3,7 +3,7 @@
 //! ```text
 //!   command line ---------------------------+
 //!   command line with --at --HTTP--> offer -+--> Operation::perform(Service) --> cloud
-//!   browser --HTTP--> offer or console -----+              |
+//!   browser --HTTP--> offer ----------------+              |
 //!   operator -------------------------------+              +--> Follower: progress, cancellation
 //! ```
 //!

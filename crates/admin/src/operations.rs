@@ -21,7 +21,7 @@ use crate::operation::List;
 const CHANGE: &str = "Change a running service";
 const RECOVER: &str = "Back up and recover";
 
-/// The routes of offer and console, the commands, and the reader of stored requests follow from this list.
+/// The routes of an offer, the commands, and the reader of stored requests follow from this list.
 pub fn list(all: &mut impl List) {
     all.request::<status::Status>();
     all.request::<inspect::Inspect>();
