@@ -8,6 +8,7 @@ pub mod deploy;
 pub(crate) mod hand_over;
 pub mod key_shares;
 pub(crate) mod leave;
+pub mod leftovers;
 mod own_address;
 pub mod rekey;
 pub mod releases;

@@ -32,7 +32,7 @@ pub use commands::deploy::{self, Deployed, deploy};
 pub use commands::hand_over::{HandedOver, hand_over};
 pub use commands::leave::{Departure, leave};
 pub use commands::remove::{RemoveError, Removed, abandon, remove, remove_unfinished, stop_for_rescue};
-pub use commands::{adopt, apply, compare, key_shares, rekey, releases, scheduler};
+pub use commands::{adopt, apply, compare, key_shares, leftovers, rekey, releases, scheduler};
 pub use inventory::backups::BackupStatus;
 pub use inventory::collection::{health, needs_help, running, watch_of};
 pub use inventory::consumers::consumers;

@@ -6,6 +6,7 @@ pub(crate) mod back_off;
 pub(crate) mod comparison;
 pub(crate) mod docker;
 pub(crate) mod enrolment;
+pub mod housekeeping;
 pub mod kubernetes;
 pub mod machine;
 pub(crate) mod meter;

@@ -6,6 +6,7 @@ mod leading;
 mod places;
 mod queries;
 mod submit;
+mod sweeping;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -15,12 +16,13 @@ pub use acting::{Acting, Action, Note, NoteOrder, Recall, Repeatable};
 pub use leading::{
     Advance, Duty, Fenced, Finish, Heartbeat, LEASE_MS, Report, Resign, Standing, Store, Write,
 };
-pub use places::{Drain, ListPlaces, PlaceUse, SetPlaces};
+pub use places::{Drain, ListPlaces, PlaceUse, SetCondition, SetPlaces, are_moves_held};
 pub use queries::{
     Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
     ListServices, ListTokens, ListUsage, Load, Summary,
 };
 pub use submit::{AddUpload, Cancel, CheckQuota, RemoveBackup, Submit};
+pub use sweeping::{AddLeftover, AddTraces, ListErased, ListLeftovers, Swept};
 
 use crate::refusal::{Reason, Refusal};
 use crate::state::Ledger;
@@ -75,6 +77,10 @@ commands! {
     Resign: Fenced<Resign>,
     Advance: Fenced<Advance>,
     Store: Fenced<Store>,
+    SetCondition: Fenced<SetCondition>,
+    AddTraces: Fenced<AddTraces>,
+    AddLeftover: Fenced<AddLeftover>,
+    Swept: Fenced<Swept>,
     Report: Fenced<Report>,
     Finish: Fenced<Finish>,
     CheckQuota: CheckQuota,
@@ -86,6 +92,8 @@ commands! {
     ListAccounts: ListAccounts,
     ListAudit: ListAudit,
     ListBackups: ListBackups,
+    ListErased: ListErased,
+    ListLeftovers: ListLeftovers,
     ListOperations: ListOperations,
     ListPlaces: ListPlaces,
     ListServices: ListServices,
@@ -94,7 +102,7 @@ commands! {
 }
 
 /// Executes an encoded command. The reply is a `Result` with a [`Refusal`], as JSON.
-pub(crate) fn step(ledger: &mut Ledger, now_ms: u64, command: &[u8]) -> Vec<u8> {
+pub fn step(ledger: &mut Ledger, now_ms: u64, command: &[u8]) -> Vec<u8> {
     ledger.now_ms = now_ms;
     match serde_json::from_slice(command) {
         Ok(command) => dispatch(command, ledger),

@@ -15,7 +15,9 @@
 mod audit;
 pub mod commands;
 mod customer;
+mod health;
 mod hour;
+mod leftovers;
 mod operation;
 mod refusal;
 mod replicated;
@@ -29,7 +31,9 @@ mod values;
 
 pub use audit::AuditEntry;
 pub use customer::{Backup, Caller, Quota, Role, StoredBackup, Terms, Token};
+pub use health::{Condition, Health};
 pub use hour::Interval;
+pub use leftovers::Trace;
 pub use operation::{Answer, Operation, Outcome, Phase, ReleaseChoices, Rescue, Work};
 pub use refusal::{Reason, Refusal};
 pub use replicated::Replicated;

@@ -27,6 +27,8 @@ pub enum Work {
     Restore(Sha256),
     /// Takes the replicas to the places of its plan.
     Move,
+    /// A `Move` of a stopped service, which runs only meanwhile.
+    MoveStopped,
     /// To this release, or else to the previous one.
     Rollback(Option<u32>),
     /// These replicas, or else all.
@@ -186,7 +188,7 @@ impl Work {
             Work::Apply { .. } => "apply",
             Work::Release(..) => "rehearse",
             Work::Restore(_) => "restore",
-            Work::Move => "move",
+            Work::Move | Work::MoveStopped => "move",
             Work::Rollback(_) => "rollback",
             Work::Replace(_) => "replace",
             Work::Start => "start",

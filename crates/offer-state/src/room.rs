@@ -6,13 +6,20 @@ use std::iter::Sum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+use crate::health::{Condition, Health};
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Place {
     pub capacity: Capacity,
     /// Whether it gives up its replicas, and takes no new ones.
     pub is_drained: bool,
     /// The place for the planner, as JSON.
     pub definition: String,
+    #[serde(default, skip_serializing_if = "Condition::is_default")]
+    pub condition: Condition,
+    /// `None` until its first probe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health_since_ms: Option<u64>,
 }
 
 /// The whole room of a place. A missing figure is no limit.
@@ -38,6 +45,19 @@ pub struct Footprint {
     /// By the name of the place.
     pub places: BTreeMap<String, Room>,
     pub state_bytes: u64,
+}
+
+impl Place {
+    #[must_use]
+    pub fn takes_replicas(&self) -> bool {
+        !self.is_drained && self.condition.health == Health::Healthy
+    }
+
+    /// Whether its replicas have to move to other places.
+    #[must_use]
+    pub fn is_vacated(&self) -> bool {
+        self.is_drained || (self.condition.health == Health::Dead && !self.condition.is_held)
+    }
 }
 
 impl Capacity {

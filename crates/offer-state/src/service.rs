@@ -111,7 +111,7 @@ pub struct Status {
     pub promises: Vec<Promise>,
     /// At the last checkpoint.
     pub state_bytes: Option<u64>,
-    /// Why its replicas cannot leave a drained place.
+    /// Why its replicas cannot leave a dead or drained place.
     pub obstacle: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<Risk>,

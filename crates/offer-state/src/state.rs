@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::customer::{Customer, Quota, Token};
+use crate::leftovers::Leftovers;
 use crate::refusal::{Reason, Refusal};
 use crate::room::{Footprint, Place, Room};
 use crate::service::Service;
@@ -22,6 +23,8 @@ pub struct Ledger {
     pub(crate) tokens: BTreeMap<Sha256, Token>,
     pub(crate) places: BTreeMap<String, Place>,
     pub(crate) services: BTreeMap<u64, Service>,
+    #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
+    pub(crate) leftovers: Leftovers,
     /// By their names.
     pub(crate) servers: BTreeMap<String, Server>,
     pub(crate) lease: Lease,

@@ -10,24 +10,26 @@
 //! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
 
 mod creation;
+mod evidence;
 mod follower;
+mod moving;
 mod operations;
 mod reporting;
 mod writer;
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use smr_cloud::adopt::adopt;
 use smr_cloud::{Event, Places, Record, RecordStore, ServiceDir, Supervision};
 use smr_offer_state::commands::{Duty, Finish, Load, Store};
-use smr_offer_state::{Name, Open, Service, Work};
+use smr_offer_state::{Name, Open, Service, Trace, Work};
 use tokio::runtime::{self, Handle};
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 use tokio::time::sleep;
@@ -35,7 +37,9 @@ use tracing::{info, warn};
 
 use crate::files::{self, Files};
 use crate::server::{Failure, Server};
+use crate::sweep;
 use crate::term::Term;
+use moving::Moving;
 use writer::Writer;
 
 /// After a failure of the controller itself, such as a ledger or a disk that does not answer.
@@ -65,9 +69,9 @@ struct Controller {
     stored: RefCell<Option<Files>>,
     /// Asks for the next report at once.
     news: Notify,
-    /// When the replicas were last to leave a drained place, and why they have not.
-    last_move: Cell<Option<Instant>>,
-    obstacle: RefCell<Option<String>>,
+    moving: RefCell<Moving>,
+    /// The traces that were last sent to the ledger.
+    traces: RefCell<BTreeSet<Trace>>,
 }
 
 /// Runs until the term or the service ends.
@@ -89,8 +93,8 @@ pub(crate) fn spawn(
                 provider: Places::new(server.home.clone()),
                 stored: RefCell::default(),
                 news: Notify::new(),
-                last_move: Cell::default(),
-                obstacle: RefCell::default(),
+                moving: RefCell::default(),
+                traces: RefCell::default(),
                 server,
                 turns,
                 service,
@@ -119,6 +123,8 @@ async fn measure(supervision: &mut Option<Supervision<'_>>) -> Infallible {
 
 impl Controller {
     async fn run(&self) -> Result<(), Failure> {
+        // The traces of a new service have to be stored before its first replica starts.
+        sweep::is_ledger_current(&self.server).await?;
         if !self.server.restore(&self.service).await? {
             // The agents have the current program.
             self.adopt().await;
@@ -198,6 +204,7 @@ impl Controller {
             Work::Replace(_)
             | Work::Request { .. }
             | Work::Move
+            | Work::MoveStopped
             | Work::Start
             | Work::Stop { .. }
             | Work::Remove { .. } => None,
@@ -209,9 +216,23 @@ impl Controller {
 
     /// A change of members waits for replicas that have exited, and only a supervisor starts them again.
     async fn accompany(&self, work: &Work, supervision: &mut Option<Supervision<'_>>) -> Infallible {
-        match work {
+        match work.effect() {
             Work::Replace(_) | Work::Request { .. } | Work::Move => self.supervise(supervision).await,
+            // Their first part may be a release, which stops and starts replicas by itself.
+            Work::Apply { .. } | Work::Start | Work::MoveStopped => {
+                tokio::select! {
+                    never = measure(supervision) => match never {},
+                    () = self.until_members_change() => {}
+                }
+                self.supervise(supervision).await
+            }
             _ => measure(supervision).await,
+        }
+    }
+
+    async fn until_members_change(&self) {
+        while !self.record().is_ok_and(|record| record.is_some_and(|it| it.change.is_some())) {
+            sleep(RETRY_AFTER).await;
         }
     }
 
@@ -253,6 +274,7 @@ impl Controller {
     /// Sends the files of the service to the ledger, if they have changed. The next leader repeats an
     /// unfinished rescue, so it needs the files from before that.
     fn store(&self) -> Result<(), Failure> {
+        self.store_traces()?;
         let is_news = |files: &Files| {
             self.stored.borrow().as_ref() != Some(files) && !self.dir.is_being_rescued(&files.record)
         };

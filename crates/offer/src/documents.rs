@@ -335,6 +335,15 @@ pub struct PlaceRoom {
     /// By the services of all customers.
     pub reserved: Room,
     pub drained: bool,
+    #[serde(default)]
+    pub health: smr_offer_state::Health,
+    /// Null until its first probe.
+    pub health_since_ms: Option<u64>,
+    /// Why it is not healthy.
+    pub trouble: Option<String>,
+    /// Whether it keeps its replicas unless it is drained, because too many places are silent at once.
+    #[serde(default)]
+    pub held: bool,
     /// Why some services cannot leave it.
     pub obstacles: Vec<String>,
 }

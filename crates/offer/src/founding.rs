@@ -68,7 +68,7 @@ pub(crate) fn empty(place: &Place) -> PlaceUse {
         (planning::capacity(place), serde_json::to_string(place).expect("plain data"));
     PlaceUse {
         name: place.name.to_string(),
-        place: smr_offer_state::Place { capacity, is_drained: false, definition },
+        place: smr_offer_state::Place { capacity, definition, ..Default::default() },
         taken: Room::default(),
         obstacles: Vec::new(),
     }

@@ -1,4 +1,4 @@
-//! Sends the heartbeats of a server, and runs a controller for each service while it has the lease.
+//! Sends the heartbeats of a server, and runs the patrol and the controllers while it has the lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::controller::{self, Turns};
+use crate::patrol;
 use crate::server::{Contact, Server};
 use crate::term::{Moment, Term};
 
@@ -86,7 +87,10 @@ impl Leadership {
         if standing.epoch != epoch {
             self.end_term();
             self.term = standing.epoch.map(|epoch| Arc::new(Term::begin(epoch, asked)));
-            standing.epoch.iter().for_each(|epoch| info!(epoch, "this server leads"));
+            if let Some(term) = &self.term {
+                info!(epoch = term.epoch, "this server leads");
+                tokio::spawn(patrol::run(self.server.clone(), term.clone()));
+            }
         }
         self.server.peers.set(standing.peers);
         let services = u32::try_from(standing.duties.len()).unwrap_or(u32::MAX);

@@ -68,9 +68,9 @@ pub(crate) struct Unplanned {
 #[derive(Clone, Copy)]
 enum Before<'a> {
     Nothing,
-    /// Its replicas may stay where they are, also at a drained place.
+    /// Its replicas may stay where they are, also at a place that takes no new ones.
     Changed(&'a Blueprint),
-    /// It keeps its group and size, and leaves the drained places.
+    /// It keeps its group and size, and leaves the dead and drained places.
     Moved(&'a Blueprint),
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn plan(
     Ok(planned)
 }
 
-/// The service `here` without replicas at drained places. No zone may become a point of failure by that.
+/// The service `here` without replicas at vacated places. No zone may become a point of failure by that.
 pub(crate) fn moved(
     wanted: &Wanted<'_>,
     here: &Blueprint,
@@ -298,14 +298,14 @@ fn candidates(places: &[PlaceUse], each: Room, before: Before<'_>) -> Vec<Place>
     let room = |place: &PlaceUse| {
         let (fitting, has) = (place.place.capacity.fitting(place.taken, each), held.at(&place.name).replicas);
         match before {
-            Before::Moved(_) if place.place.is_drained => 0,
+            Before::Moved(_) if place.place.is_vacated() => 0,
             // The provider may have lowered the capacity.
             Before::Changed(old) | Before::Moved(old)
                 if size(old).covering(each) == size(old) && has > fitting =>
             {
                 has
             }
-            _ if place.place.is_drained => fitting.min(has),
+            _ if !place.place.takes_replicas() => fitting.min(has),
             _ => fitting,
         }
     };
@@ -368,6 +368,7 @@ mod tests {
                     capacity,
                     is_drained: name.to_lowercase() != *name,
                     definition,
+                    ..Default::default()
                 },
                 taken: Room { millicores: *millicores, ..Room::default() },
                 obstacles: Vec::new(),

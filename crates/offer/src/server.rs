@@ -14,6 +14,7 @@ use crate::blobs::Blobs;
 use crate::files::{self, Files, internal_name};
 use crate::key::Key;
 use crate::ledger::Ledger;
+use crate::machines::Machines;
 use crate::peers::Peers;
 use crate::planning::{self, Unplanned, Wanted};
 use crate::redaction::Redaction;
@@ -26,6 +27,7 @@ pub(crate) struct Server {
     pub(crate) home: Home,
     pub(crate) key: Key,
     pub(crate) ledger: Ledger,
+    pub(crate) machines: Machines,
     pub(crate) blobs: Arc<Blobs>,
     pub(crate) peers: Arc<Peers>,
     /// The programs of the machines with which a customer's command may begin.
@@ -108,7 +110,7 @@ impl Server {
         planned.map(|(plan, _)| plan).map_err(|_| Reason::Unavailable.because("the planner has failed"))
     }
 
-    /// The plan that takes a service with the blueprint `here` off the drained places.
+    /// The plan that takes a service with the blueprint `here` off the dead and drained places.
     pub(crate) async fn plan_move(
         &self,
         service: &Service,

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use smr_cloud::Home;
 use smr_offer_state::commands::{AddToken, Found, ListPlaces, SetPlaces};
@@ -24,6 +24,7 @@ use crate::founding::{self, ledger_dir};
 use crate::key::{self, KeyFile};
 use crate::leadership::Leadership;
 use crate::ledger::Ledger;
+use crate::machines::Machines;
 use crate::peers::Peers;
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
 use crate::{api, machine, planning, upkeep};
@@ -41,6 +42,8 @@ pub struct Config {
     pub security: Security,
     /// `None`: the offer keeps its places, and a new one has only this machine.
     pub places: Option<Vec<Place>>,
+    /// How long a machine is silent before its replicas move. Its services tolerate less for as long.
+    pub grace: Duration,
     /// A copy of `offer.key`, for the first start of a further server.
     pub join: Option<PathBuf>,
     /// Where other servers reach this one. `None`: its address towards the ledger, with any port.
@@ -106,6 +109,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
         peers: Arc::new(Peers::new(key.channel(), blobs.clone())),
         interpreters: config.interpreters,
         news: Notify::new(),
+        machines: Machines::new(config.grace),
         planners: Arc::new(Semaphore::new(PLANNERS)),
         contact: Mutex::new(Contact { at: Instant::now(), leads: false, services: 0 }),
         home,

@@ -1,21 +1,20 @@
 //! What every server does by itself: it keeps all blobs, and what it takes to start the ledger again.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::future::pending;
 use std::time::{Duration, Instant};
 
 use smr_cloud::adopt::adopt;
 use smr_cloud::{DeployError, DeployOptions, Places, ProgramSource, RecordStore, deploy, health};
-use smr_offer_state::commands::{Blobs, Find, Load};
+use smr_offer_state::commands::{Blobs, Find};
 use smr_offer_state::{Name, Sealed};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::files::{self, Files};
 use crate::founding::ledger_dir;
 use crate::key::KeyFile;
-use crate::server::{Failure, Server, runs_here};
+use crate::server::{Failure, Server};
+use crate::sweep;
 
 const EVERY: Duration = Duration::from_secs(5);
 
@@ -31,7 +30,7 @@ pub(crate) async fn run(server: &Server) {
     loop {
         if swept.is_none_or(|swept| swept.elapsed() > SWEEP_EVERY) {
             swept = Some(Instant::now());
-            sweep(server).await.unwrap_or_else(|error| warn!(%error, "cannot delete old files"));
+            smr_cloud::forget_verdicts(&server.home);
         }
         let done = match server.contact().is_within(REVIVE_AFTER) {
             true => keep_up(server, &mut copied).await,
@@ -79,23 +78,8 @@ async fn keep_up(server: &Server, copied: &mut Option<Sealed>) -> Result<(), Fai
     for name in &named {
         server.peers.fetch(name).await;
     }
-    server.blobs.collect(&named, Instant::now()).map_err(Failure::of)
-}
-
-/// Deletes the verdicts of the fuzzer, and the keys and states of services that another leader has removed.
-async fn sweep(server: &Server) -> Result<(), Failure> {
-    smr_cloud::forget_verdicts(&server.home);
-    for name in server.home.services().map_err(Failure::of)? {
-        let (dir, Some(service)) = (server.home.service(&name), files::id_in(&name)) else { continue };
-        // The directory of a replica on this machine is no cache.
-        if Files::read(&dir).is_ok_and(|files| files.is_some_and(|files| !runs_here(&files)))
-            && server.ledger.call(Load { service }).await?.is_none()
-        {
-            let _ = fs::remove_dir_all(dir.rescued());
-            fs::remove_dir_all(dir.path()).map_err(Failure::of)?;
-        }
-    }
-    Ok(())
+    server.blobs.collect(&named, Instant::now()).map_err(Failure::of)?;
+    sweep::home(server).await
 }
 
 /// Follows the ledger to other endpoints, also in the file with which servers join.

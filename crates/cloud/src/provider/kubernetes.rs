@@ -144,6 +144,13 @@ impl Pods {
         Ok(!claims.map_err(|error| self.failed(error))?.iter().all(facts::is_deleted))
     }
 
+    /// The names of all agents that have a claim in the namespace.
+    pub(super) async fn agents(&self) -> Result<Vec<String>, ProviderError> {
+        let claims = self.kubectl.list("persistentvolumeclaims", AGENT_LABEL).await;
+        let name = |claim: &Value| Some(claim["metadata"]["name"].as_str()?.to_owned());
+        Ok(claims.map_err(|error| self.failed(error))?.iter().filter_map(name).collect())
+    }
+
     /// The last line that the agent wrote.
     pub(super) async fn last_line(&self, agent: &NewAgent) -> Option<String> {
         let pod = format!("{}-0", name(agent));

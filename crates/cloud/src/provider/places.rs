@@ -453,7 +453,7 @@ impl Places {
 }
 
 /// The digest of this program.
-pub(super) fn own_digest() -> Result<Digest, ProviderError> {
+pub(crate) fn own_digest() -> Result<Digest, ProviderError> {
     static OWN: OnceLock<Digest> = OnceLock::new();
     let own = OWN.get().map_or_else(|| digest(&program::this()), |own| Ok(*own))?;
     Ok(*OWN.get_or_init(|| own))

@@ -8,6 +8,8 @@
 //!
 //! The script `start` in that directory starts the agent, now and after a reboot; see `boot.sh`.
 
+mod housekeeping;
+
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;

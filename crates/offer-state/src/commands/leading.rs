@@ -9,6 +9,7 @@ use super::Command;
 use crate::customer::{Backup, StoredBackup};
 use crate::operation::{Operation, Outcome, Work};
 use crate::refusal::{Reason, Refusal};
+use crate::room::Place;
 use crate::service::{Service, Spec, Status, Stored};
 use crate::state::{Lease, Ledger, Server};
 use crate::usage::Reading;
@@ -41,7 +42,7 @@ pub struct Standing {
 pub struct Duty {
     pub service: u64,
     pub operation: Option<u64>,
-    /// Whether it has a replica at a drained place.
+    /// Whether it has a replica at a place that is being vacated.
     pub must_move: bool,
     /// Whether the operation is to stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -106,12 +107,12 @@ impl Command for Heartbeat {
         }
         let is_renewed = lease.server == server && epoch == Some(lease.epoch);
         *lease = Lease { server, epoch: lease.epoch + u64::from(!is_renewed), until_ms };
-        let is_drained = |place: &String| ledger.places.get(place).is_some_and(|place| place.is_drained);
+        let is_vacated = |place: &String| ledger.places.get(place).is_some_and(Place::is_vacated);
         let duty = |service: &Service| Duty {
             service: service.id,
             operation: service.open.as_ref().map(|open| open.operation),
             is_cancelled: service.open.as_ref().is_some_and(|open| open.is_cancelled),
-            must_move: service.stored.iter().any(|stored| stored.footprint.places.keys().any(is_drained)),
+            must_move: service.stored.iter().any(|stored| stored.footprint.places.keys().any(is_vacated)),
         };
         Ok(Standing { epoch: Some(lease.epoch), peers, duties: ledger.services.values().map(duty).collect() })
     }
@@ -203,6 +204,7 @@ impl Write for Finish {
         operation(ledger, &service, ended)?.end(outcome, now_ms);
         if is_gone {
             ledger.services.remove(&id);
+            ledger.leftovers.erase(id, ledger.places.keys());
             ledger.customer(&service.customer)?.services.remove(&service.name);
         }
         Ok(())

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Command};
+use super::{Action, Command, Write};
 use crate::customer::Caller;
+use crate::health::Condition;
 use crate::refusal::{Reason, Refusal};
 use crate::room::{Capacity, Place, Room};
 use crate::service::Service;
@@ -24,6 +25,10 @@ pub struct Drain {
     pub is_drained: bool,
 }
 
+/// The leader's judgement of the place with this name.
+#[derive(Serialize, Deserialize)]
+pub struct SetCondition(pub String, pub Condition);
+
 #[derive(Serialize, Deserialize)]
 pub struct ListPlaces {
     /// A service whose room counts as free, because it is planned again.
@@ -35,8 +40,14 @@ pub struct PlaceUse {
     pub name: String,
     pub place: Place,
     pub taken: Room,
-    /// Why some services cannot leave it, if it is drained.
+    /// Why some services cannot leave it, if it is dead or drained.
     pub obstacles: Vec<String>,
+}
+
+/// Whether so many places are silent that the offer vacates only drained ones.
+#[must_use]
+pub fn are_moves_held(places: &[PlaceUse]) -> bool {
+    places.iter().any(|it| it.place.condition.is_held)
 }
 
 impl Action for SetPlaces {
@@ -53,8 +64,8 @@ impl Action for SetPlaces {
             return Err(Reason::Conflict.because(message));
         }
         let place = |(name, (capacity, definition)): (String, _)| {
-            let is_drained = ledger.places.get(&name).is_some_and(|place| place.is_drained);
-            (name, Place { capacity, is_drained, definition })
+            let known = ledger.places.get(&name).cloned().unwrap_or_default();
+            (name, Place { capacity, definition, ..known })
         };
         ledger.places = self.0.into_iter().map(place).collect();
         Ok(())
@@ -75,6 +86,18 @@ impl Action for Drain {
     }
 }
 
+impl Write for SetCondition {
+    fn write(self, ledger: &mut Ledger) -> Result<(), Refusal> {
+        let SetCondition(name, condition) = self;
+        // The provider may have removed it during its probe.
+        if let Some(place) = ledger.places.get_mut(&name) {
+            let since_ms = place.health_since_ms.filter(|_| place.condition.health == condition.health);
+            (place.condition, place.health_since_ms) = (condition, since_ms.or(Some(ledger.now_ms)));
+        }
+        Ok(())
+    }
+}
+
 impl Command for ListPlaces {
     type Reply = Vec<PlaceUse>;
 
@@ -86,7 +109,7 @@ impl Command for ListPlaces {
                 (service.reserved().at(name).replicas > 0)
                     .then(|| format!("{}/{}: {why}", service.customer, service.name))
             };
-            let services = ledger.services.values().take_while(|_| place.is_drained);
+            let services = ledger.services.values().take_while(|_| place.is_vacated());
             let obstacles = services.filter_map(obstacle).take(OBSTACLES_MAX).collect();
             PlaceUse { name: name.clone(), place: place.clone(), taken: taken.at(name), obstacles }
         };

@@ -151,7 +151,7 @@ impl Submit {
             );
         }
         let (id, before) = (known.map(|it| it.id), known.map(Service::reserved).unwrap_or_default());
-        if !matches!(self.work, Work::Move | Work::Rescue(_)) {
+        if !matches!(self.work, Work::Move | Work::MoveStopped | Work::Rescue(_)) {
             check_quota(ledger, customer, known, footprint)?;
         }
         check_room(ledger, &ledger.taken(id), &before, footprint)
@@ -177,7 +177,9 @@ impl Submit {
             | (Work::Apply { .. }, State::Creating | State::Running)
             | (Work::Rollback(_) | Work::Backup | Work::Request { .. }, State::Running)
             | (Work::Stop { .. } | Work::Release(..), State::Running | State::Stopped)
-            | (Work::Apply { .. } | Work::Start | Work::Rescue(_), State::Stopped) => Ok(()),
+            | (Work::Apply { .. } | Work::Start | Work::Rescue(_) | Work::MoveStopped, State::Stopped) => {
+                Ok(())
+            }
             (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
             (_, State::Stopped) => Err(format!("{name} is stopped; start it first")),
             (_, State::Running) => Err(format!("{name} runs; stop it first")),
@@ -239,7 +241,7 @@ fn check_room(
         let before = before.at(name);
         let fits = ledger.places.get(name).is_some_and(|place| {
             place.capacity.fitting(others.at(name), before.covering(room)) > 0
-                && !(place.is_drained && room.replicas > before.replicas)
+                && (place.takes_replicas() || room.replicas <= before.replicas)
         });
         if !fits && before.covering(room) != before {
             return Err(

@@ -58,6 +58,10 @@ pub(super) async fn list_places(call: Call, (): ()) -> Result<Json<Vec<PlaceRoom
         capacity: place.place.capacity,
         reserved: place.taken,
         drained: place.place.is_drained,
+        health: place.place.condition.health,
+        health_since_ms: place.place.health_since_ms,
+        trouble: place.place.condition.trouble,
+        held: place.place.condition.is_held,
         obstacles: place.obstacles,
     };
     Ok(Json(call.ask(ListPlaces { except: None }).await?.into_iter().map(room).collect()))

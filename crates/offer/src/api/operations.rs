@@ -47,7 +47,7 @@ pub(super) async fn restore(call: Call, Json(Restore { backup }): Json<Restore>)
     .await
 }
 
-/// A service with replicas at drained places continues at others.
+/// A service with replicas at dead or drained places continues at others.
 pub(super) async fn rescue(call: Call, Json(rescue): Json<Rescue>) -> Result<Accepted, Error> {
     within("the length of without", Some(rescue.without.len() as u64), &(0..=REPLICAS_MAX as u64))?;
     let call = &call;
@@ -55,7 +55,7 @@ pub(super) async fn rescue(call: Call, Json(rescue): Json<Rescue>) -> Result<Acc
         let service = service.ok_or_else(|| call.no_service())?;
         let places = call.ask(ListPlaces { except: Some(service.id) }).await?;
         let must_move =
-            places.iter().any(|it| it.place.is_drained && service.reserved().at(&it.name).replicas > 0);
+            places.iter().any(|it| it.place.is_vacated() && service.reserved().at(&it.name).replicas > 0);
         let plan = match call.server.files_of(&service)?.filter(|_| must_move) {
             Some(files) => Some(call.server.plan_move(&service, files.record.blueprint, places).await?),
             None => None,

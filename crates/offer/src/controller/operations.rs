@@ -47,8 +47,8 @@ impl Controller {
         for text in outcome.error.iter_mut().chain(&mut outcome.report).chain(&mut outcome.warnings) {
             *text = self.server.for_customer(service, text);
         }
-        if open.work == Work::Move {
-            self.obstacle.replace(outcome.error.clone());
+        if matches!(open.work, Work::Move | Work::MoveStopped) {
+            self.moving.borrow_mut().end(&outcome);
         }
         Ok(outcome.shortened())
     }
@@ -106,6 +106,7 @@ impl Controller {
             }
             Work::Restore(file) => self.restore(file, &plan()?, on).await,
             Work::Move => Ok(Wish::Group(Box::new(plan()?)).run(on).await?.into()),
+            Work::MoveStopped => self.move_stopped(&plan()?, on).await,
             Work::Start => {
                 // The ledger has no description that could be applied, so this is how it gets a new smrcloud.
                 let program =

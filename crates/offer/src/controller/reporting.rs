@@ -1,11 +1,11 @@
-//! Reports the status and the usage of a service, and moves it off drained places.
+//! Reports the status and the usage of a service.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use smr_cloud::{Diagnosis, Record, health};
-use smr_offer_state::commands::{ListPlaces, Report, Submit};
-use smr_offer_state::{State, Status, Work};
+use smr_offer_state::Status;
+use smr_offer_state::commands::Report;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -21,19 +21,15 @@ const REPORT_PAUSE: Duration = Duration::from_secs(1);
 /// For the status of each replica.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// After a move that was begun and has failed.
-const MOVE_AGAIN_AFTER: Duration = Duration::from_secs(300);
-
 impl Controller {
     /// Between operations.
     pub(super) async fn keep_up(&self) -> Infallible {
         let mut duties = self.duties.clone();
         loop {
-            if !duties.borrow_and_update().must_move {
-                self.last_move.take();
-                self.obstacle.take();
-            } else if let Err(error) = self.begin_move().await {
-                self.obstacle.replace(Some(error.to_string()));
+            duties.mark_unchanged();
+            self.tick_move().await;
+            if let Err(error) = self.hand_over_leftovers().await {
+                warn!(%error, service = self.service.id, "cannot list a former replica for the sweep");
             }
             self.report().await;
             sleep(REPORT_PAUSE).await;
@@ -73,39 +69,15 @@ impl Controller {
     async fn send_report(&self, record: &Record, diagnosis: Diagnosis) {
         let reading = views::reading(record, &diagnosis, &self.provider).await;
         let shown = |text: &str| self.server.for_customer(&self.service, text);
-        let obstacle = self.obstacle.borrow().as_deref().map(|why| views::line(&shown(why)));
+        let obstacle = self.moving.borrow().obstacle.as_deref().map(|why| views::line(&shown(why)));
         let status = Status { obstacle, ..views::status(&self.dir, record, diagnosis, &shown) };
         self.writer.write(Report { service: self.service.id, status, reading }).await;
     }
 
-    async fn look(&self) -> Result<Option<(Record, Diagnosis)>, Failure> {
+    pub(super) async fn look(&self) -> Result<Option<(Record, Diagnosis)>, Failure> {
         let Some(record) = self.record()? else { return Ok(None) };
         let diagnosis = health(&self.dir, &record, &self.provider, ASK_TIMEOUT).await.map_err(Failure::of)?;
+        self.note_replicas(&record, &diagnosis);
         Ok(Some((record, diagnosis)))
-    }
-
-    /// Opens an operation that takes the replicas to places that are not drained.
-    async fn begin_move(&self) -> Result<(), Failure> {
-        let is_due = self.last_move.get().is_none_or(|last| last.elapsed() > MOVE_AGAIN_AFTER);
-        let (Some(service), Some(record)) = (self.load().await?, self.record()?) else { return Ok(()) };
-        if !is_due || service.open.is_some() {
-            return Ok(());
-        }
-        if service.state() != State::Running || record.blueprint.faults == 0 {
-            return Err(Failure::of("only a service that runs, and survives a failure, can move"));
-        }
-        let places = self.server.ledger.call(ListPlaces { except: Some(service.id) }).await?;
-        let plan = self.server.plan_move(&service, record.wanted_blueprint().clone(), places).await?;
-        let submit = Submit {
-            service: service.name,
-            version: Some(service.version),
-            work: Work::Move,
-            plan: Some(plan),
-        };
-        self.server.ledger.act(service.customer, submit).await?;
-        self.last_move.set(Some(Instant::now()));
-        self.obstacle.take();
-        self.server.news.notify_one();
-        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `smrcloud places`: the room of a provider's places, and their draining.
+//! `smrcloud places`: the room and the health of a provider's places, and their draining.
 
 use std::process::ExitCode;
 use std::thread::sleep;
@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use smr_offer::documents::{Draining, PlaceRoom};
+use smr_offer_state::Health;
 use smr_plan::PlaceName;
-use smr_text::layout::table;
+use smr_text::layout::{fitted, table};
 use smr_text::words::counted;
 use ureq::http::Method;
 
@@ -19,6 +20,9 @@ const POLL: Duration = Duration::from_secs(1);
 
 /// A service tries again every 10 s, and others may make room meanwhile.
 const STUCK_AFTER: Duration = Duration::from_secs(25);
+
+const HELD: &str = "Moves are held, because many places are silent at once. Check the network of the leading \
+                    server, and drain the places that are lost for good.";
 
 #[derive(Args)]
 pub(crate) struct Places {
@@ -37,8 +41,7 @@ impl Places {
             offer.ask::<()>(&Method::PUT, &format!("places/{place}"), &Payload::of(&draining))?;
         }
         self.drain.map_or(Ok(()), |place| until_empty(offer, &place, output))?;
-        let titles = ["replicas", "cores", "memory", "place"];
-        output.result(&offer.get::<Vec<PlaceRoom>>("places")?, |all| table(titles, all.iter().map(row)))?;
+        output.result(&offer.get::<Vec<PlaceRoom>>("places")?, |all| words(all))?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -69,16 +72,32 @@ fn until_empty(offer: &Offer, name: &PlaceName, output: Output) -> Result<(), Tr
     }
 }
 
+fn words(all: &[PlaceRoom]) -> String {
+    let mut parts = vec![table(["replicas", "cores", "memory", "health", "place"], all.iter().map(row))];
+    for PlaceRoom { name, trouble, obstacles, .. } in all {
+        parts.extend(trouble.iter().map(|trouble| fitted(&format!("{name}: {trouble}"))));
+        parts.extend(obstacles.iter().map(|obstacle| fitted(&format!("{name} keeps {obstacle}"))));
+    }
+    parts.extend(all.iter().any(|place| place.held).then(|| fitted(HELD)));
+    parts.join("\n\n")
+}
+
 /// Each figure is what services reserve, and the capacity.
-fn row(PlaceRoom { name, zone, capacity, reserved, drained, .. }: &PlaceRoom) -> [String; 4] {
+fn row(PlaceRoom { name, zone, capacity, reserved, drained, health, .. }: &PlaceRoom) -> [String; 5] {
     let both = |words: fn(u64) -> String, reserved, whole: Option<u64>| {
         format!("{}/{}", words(reserved), whole.map_or("any".to_owned(), words))
     };
     let zone = if zone == name { String::new() } else { format!(" in {zone}") };
+    let health = match health {
+        Health::Healthy => "healthy",
+        Health::Sick => "sick",
+        Health::Dead => "dead",
+    };
     [
         both(|count| count.to_string(), reserved.replicas, capacity.replicas),
         both(cores_in_words, reserved.millicores, capacity.millicores),
         both(bytes_in_words, reserved.memory_bytes, capacity.memory_bytes),
+        health.to_owned(),
         format!("{name}{zone}{}", if *drained { ", drained" } else { "" }),
     ]
 }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -10,14 +11,19 @@ use serde::Serialize;
 use smr_offer::{Config, Security, Started};
 use smr_plan::Place;
 use smr_plan::description::parse_places;
+use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 
-use crate::arguments::own_name;
+use crate::arguments::{duration, own_name};
 use crate::output::{Output, Trouble};
 use crate::stop::Stop;
 use crate::{input, services};
 
 /// The ledger keeps all places in one command.
 const PLACES_BYTES_MAX: usize = 64 << 10;
+
+/// A shorter one could pass between two looks at the replicas of a machine.
+const GRACE: Quantity =
+    Quantity { kind: Kind::Duration, bare: None, range: 30 * SECOND_MS..=365 * DAY_MS, example: "10m" };
 
 #[derive(Args)]
 pub(crate) struct Serve {
@@ -31,6 +37,10 @@ pub(crate) struct Serve {
     /// services. Without this flag, the offer keeps its places.
     #[arg(long, value_name = "FILE")]
     places: Option<PathBuf>,
+    /// How long a machine may be silent before its replicas move to others, at least 30s.
+    #[arg(long, value_name = "TIME", default_value = "10m")]
+    #[arg(value_parser = duration(GRACE), allow_hyphen_values = true)]
+    grace: Duration,
     /// Be a further server of the offer, with a copy of `offer.key` from the directory of another one.
     #[arg(long, value_name = "FILE")]
     join: Option<PathBuf>,
@@ -75,6 +85,7 @@ impl Serve {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
         let config = Config {
             places: self.places.map(|file| places(&file)).transpose()?,
+            grace: self.grace,
             listen: self.listen,
             join: self.join,
             peer_address: self.peer_address,

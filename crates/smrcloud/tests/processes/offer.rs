@@ -6,4 +6,5 @@ mod requests;
 mod routes;
 mod scale;
 pub(super) mod scene;
+mod supervision;
 mod unconfinable;
