@@ -2,6 +2,7 @@
 
 mod access;
 mod acting;
+mod last_backup;
 mod leading;
 mod places;
 mod queries;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use access::{AddToken, Authenticate, Found, RemoveCustomer, RevokeToken, SetCustomer};
 pub use acting::{Acting, Action, Note, NoteOrder, Recall, Repeatable};
+pub use last_backup::KeepBackup;
 pub use leading::{
     Advance, Duty, Fenced, Finish, Heartbeat, LEASE_MS, Report, Resign, Standing, Store, Write,
 };
@@ -74,6 +76,7 @@ commands! {
     Cancel: Acting<Cancel>,
     RemoveBackup: Acting<RemoveBackup>,
     Heartbeat: Heartbeat,
+    KeepBackup: Fenced<KeepBackup>,
     Resign: Fenced<Resign>,
     Advance: Fenced<Advance>,
     Store: Fenced<Store>,

@@ -50,6 +50,8 @@ pub enum Work {
         name: String,
         arguments: serde_json::Value,
     },
+    /// A `Remove` that waits for a last backup; see [`crate::commands::KeepBackup`].
+    AfterBackup(Box<Work>),
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -178,6 +180,7 @@ impl Work {
     pub fn effect(&self) -> &Work {
         match self {
             Work::Release(work, choices) if !choices.is_dry_run => work,
+            Work::AfterBackup(work) => work,
             work => work,
         }
     }
@@ -193,7 +196,7 @@ impl Work {
             Work::Replace(_) => "replace",
             Work::Start => "start",
             Work::Stop { .. } => "stop",
-            Work::Remove { .. } => "remove",
+            Work::Remove { .. } | Work::AfterBackup(_) => "remove",
             Work::Backup => "backup",
             Work::Rescue(_) => "rescue",
             Work::Request { name, .. } => name,

@@ -29,6 +29,9 @@ pub struct Ledger {
     pub(crate) servers: BTreeMap<String, Server>,
     pub(crate) lease: Lease,
     tidied_ms: u64,
+    /// When the last complete backup of the ledger itself was begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backed_up_ms: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -113,6 +116,9 @@ impl Ledger {
         let first_day = (now_ms / DAY_MS).saturating_sub(DAYS_KEPT);
         for customer in self.customers.values_mut() {
             customer.uploads.retain(|_, (_, expires_ms)| *expires_ms > now_ms);
+            customer
+                .backups
+                .retain(|_, it| it.backup.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms));
             customer.replies.retain(|_, reply| reply.expires_ms > now_ms);
             customer.usage.values_mut().for_each(|days| *days = days.split_off(&first_day));
             customer.usage.retain(|_, days| !days.is_empty());

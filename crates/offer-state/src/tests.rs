@@ -1,5 +1,7 @@
 //! The rules of the ledger, through its encoded commands.
 
+mod backups;
+
 use crate::commands::*;
 use crate::*;
 

@@ -9,6 +9,7 @@
 //!
 //! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
 
+mod backups;
 mod creation;
 mod evidence;
 mod follower;
@@ -171,8 +172,8 @@ impl Controller {
             outcome = Box::pin(self.perform(service, open)) => outcome?,
             never = self.keep_observing() => match never {},
         };
-        let is_gone =
-            !self.dir.path().exists() && (!service.is_created || matches!(open.work, Work::Remove { .. }));
+        let is_gone = !self.dir.path().exists()
+            && (!service.is_created || matches!(open.work.effect(), Work::Remove { .. }));
         self.report().await;
         if matches!(open.work.effect(), Work::Apply { .. } | Work::Restore(_) | Work::Start) {
             self.spread_programs().await?;

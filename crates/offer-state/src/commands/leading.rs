@@ -194,7 +194,14 @@ impl Write for Finish {
         }
         let service = service.clone();
         if let Some((sha256, bytes, blueprint)) = outcome.backup.take() {
-            let backup = Backup { id: ended, service: service.name.clone(), time_ms: now_ms, bytes, sha256 };
+            let backup = Backup {
+                id: ended,
+                service: service.name.clone(),
+                time_ms: now_ms,
+                bytes,
+                sha256,
+                expires_ms: None,
+            };
             // The backup has the program.
             let stored =
                 StoredBackup { backup, spec: Spec { upload: None, ..service.spec.clone() }, blueprint };

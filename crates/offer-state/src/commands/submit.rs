@@ -136,7 +136,7 @@ impl Submit {
             }
             None => {}
         }
-        if self.work == Work::Backup {
+        if matches!(self.work, Work::Backup | Work::AfterBackup(_)) {
             check_backups(own)?;
         }
         let Some(Plan { spec, footprint, .. }) = &self.plan else { return Ok(()) };

@@ -7,7 +7,7 @@ use smr_offer_state::{Operation, Rescue, Work};
 use super::call::Call;
 use super::input::{Query, within};
 use super::reply::{Accepted, Json};
-use crate::documents::{Error, Restore, TakeDown};
+use crate::documents::{Error, Removal, Restore, TakeDown};
 use crate::planning;
 
 pub(super) async fn start(call: Call, (): ()) -> Result<Accepted, Error> {
@@ -23,9 +23,10 @@ pub(super) async fn stop(
 
 pub(super) async fn remove(
     call: Call,
-    Query(TakeDown { abandon }): Query<TakeDown>,
+    Query(Removal { abandon, keep_backup }): Query<Removal>,
 ) -> Result<Accepted, Error> {
-    submit(&call, Work::Remove { abandons: abandon }).await
+    let work = Work::Remove { abandons: abandon };
+    submit(&call, if keep_backup { Work::AfterBackup(Box::new(work)) } else { work }).await
 }
 
 pub(super) async fn back_up(call: Call, (): ()) -> Result<Accepted, Error> {

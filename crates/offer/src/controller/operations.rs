@@ -1,11 +1,7 @@
 //! Performs the open operation of a service. The next leader performs it again, from its beginning.
 
-use std::io::{BufWriter, Write};
-use std::path::Path;
-
 use serde_json::Value;
 use smr_admin::operations::apply::{Apply, Rehearse};
-use smr_admin::operations::backup::Backup;
 use smr_admin::operations::down::Down;
 use smr_admin::operations::rescue;
 use smr_admin::{Answer, Customer, Error, Operation, Service as Target, request_of};
@@ -111,10 +107,7 @@ impl Controller {
                 // The ledger has no description that could be applied, so this is how it gets a new smrcloud.
                 let program =
                     if service.is_ledger() { ProgramSource::Described } else { ProgramSource::Current };
-                let options = &DeployOptions { program, ..on.options.clone() };
-                let record = on.record()?;
-                let start = Apply { blueprint: record.wanted_blueprint(), allows_less: true };
-                Ok(start.run(&Target { options, ..*on }).await?.into())
+                start(program, on).await
             }
             Work::Stop { .. } if on.record()?.blueprint.durability == Durability::Memory => {
                 Err(Failure::of("its state is in memory only, so it cannot be stopped, only removed"))
@@ -128,6 +121,13 @@ impl Controller {
             }
             &Work::Remove { abandons } => {
                 self.take_down(Down { losses: losses(abandons), ..Down::ERASE }, on).await
+            }
+            Work::AfterBackup(removal) => {
+                // An unfinished service has no state.
+                if service.is_created {
+                    self.keep_last_backup(service, open, on).await?;
+                }
+                Box::pin(self.execute(service, &Open { work: (**removal).clone(), ..open.clone() }, on)).await
             }
             Work::Backup => self.back_up(on).await,
             Work::Rescue(asked) => rescue(asked, planned.clone(), on).await,
@@ -153,17 +153,13 @@ impl Controller {
         }
         Ok(down.answer(on, &removed).into())
     }
+}
 
-    async fn back_up(&self, on: &Target<'_>) -> Result<Outcome, Failure> {
-        let (record, mut draft) = (on.record()?, self.server.blobs.draft().map_err(Failure::of)?);
-        let mut file = BufWriter::new(&mut draft);
-        let answer = Backup::new(Path::new("the backup"), &mut file, None).run(on).await?;
-        file.flush().map_err(Failure::of)?;
-        drop(file);
-        let (name, bytes) = self.server.blobs.finish(draft).await.map_err(Failure::of)?;
-        self.server.peers.spread(std::slice::from_ref(&name)).await;
-        Ok(Outcome { backup: Some((name, bytes, self.server.key.seal(&record.blueprint))), ..answer.into() })
-    }
+pub(super) async fn start(program: ProgramSource, on: &Target<'_>) -> Result<Outcome, Failure> {
+    let options = &DeployOptions { program, ..on.options.clone() };
+    let record = on.record()?;
+    let start = Apply { blueprint: record.wanted_blueprint(), allows_less: true };
+    Ok(start.run(&Target { options, ..*on }).await?.into())
 }
 
 /// `to` has other places, if the provider has drained some of the service.

@@ -25,9 +25,16 @@ impl Backups {
         self.remove
             .map_or(Ok(()), |id| offer.ask(&Method::DELETE, &format!("backups/{id}"), &Payload::Nothing))?;
         let row = |it: &Backup| {
-            [it.id.to_string(), utc(Timestamp(it.time_ms)), bytes_in_words(it.bytes), it.service.to_string()]
+            let expires = it.expires_ms.map(|ms| utc(Timestamp(ms))).unwrap_or_default();
+            [
+                it.id.to_string(),
+                utc(Timestamp(it.time_ms)),
+                bytes_in_words(it.bytes),
+                it.service.to_string(),
+                expires,
+            ]
         };
-        let titles = ["id", "time (UTC)", "size", "service"];
+        let titles = ["id", "time (UTC)", "size", "service", "expires"];
         output.result(&offer.get::<Vec<Backup>>("backups")?, |all| table(titles, all.iter().map(row)))?;
         Ok(ExitCode::SUCCESS)
     }

@@ -17,6 +17,8 @@ use crate::offer::{Offer, Payload};
 use crate::output::{Output, Trouble, ask};
 use crate::services;
 
+const BACK_UP_FIRST: &str = "type `smrcloud backup` first, and leave the flag out";
+
 #[derive(Args)]
 pub(crate) struct Down {
     /// The service's name.
@@ -24,6 +26,10 @@ pub(crate) struct Down {
     /// Delete everything about it: its state, its keys, its logs.
     #[arg(long)]
     erase: bool,
+    /// With --at: take a backup first, which the offer keeps for seven days. If that fails, nothing is
+    /// erased.
+    #[arg(long, requires = "erase")]
+    keep_backup: bool,
     /// Give up machines that are out of reach, though the service could continue there. Use this only if
     /// they are lost for good.
     #[arg(long)]
@@ -46,12 +52,26 @@ impl Anywhere for Down {
 impl Down {
     fn ask(&self, offer: &Offer, output: Output) -> Result<Answer, Trouble> {
         let (method, route) = if self.erase { (&Method::DELETE, "") } else { (&Method::POST, "/stop") };
-        let route = path(&self.service, &format!("{route}?abandon={}", self.abandon))?;
-        let (operation, answer) = follow(offer, offer.ask(method, &route, &Payload::Nothing)?, output)?;
+        let mut route = path(&self.service, &format!("{route}?abandon={}", self.abandon))?;
+        if self.keep_backup {
+            // A server of release 0.3.0 would ignore the parameter, and erase.
+            if !offer.get::<serde_json::Value>("openapi.json")?.to_string().contains("keep_backup") {
+                return Err(Trouble::new("the server is too old for --keep-backup").help(BACK_UP_FIRST));
+            }
+            route += "&keep_backup=true";
+        }
+        let (operation, mut answer) = follow(offer, offer.ask(method, &route, &Payload::Nothing)?, output)?;
+        if let Some(id) = operation.backup {
+            answer.text =
+                format!("{}\nFor seven days, `smrcloud restore {id}` with --at brings it back.", answer.text);
+        }
         Ok(with_fields(answer, &operation))
     }
 
     fn perform(&self, output: Output) -> Result<Answer, Trouble> {
+        if self.keep_backup {
+            return Err(Trouble::new("--keep-backup needs --at").help(BACK_UP_FIRST));
+        }
         let name = services::name(&self.service)?;
         let losses = if self.abandon { Losses::Allowed } else { Losses::Refused };
         let down = down::Down { losses, ..if self.erase { down::Down::ERASE } else { down::Down::STOP } };

@@ -1,5 +1,6 @@
 //! `smrcloud serve`, with customers that use the command line and `curl`.
 
+mod backups;
 mod customers;
 mod greedy;
 mod requests;
