@@ -16,6 +16,7 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod error;
+pub mod logs;
 mod operation;
 pub mod operations;
 mod service;

@@ -1,5 +1,6 @@
 //! All operations, and the list of those that are requests.
 
+pub mod admit;
 pub mod apply;
 pub mod backup;
 mod brake;
@@ -30,6 +31,7 @@ pub fn list(all: &mut impl List) {
     all.request::<replace::Rejuvenate>();
     all.request::<rejuvenation::Rejuvenation>();
     all.request::<withdraw::Withdraw>();
+    all.request::<admit::Admit>();
     all.command::<replace::Replace>(CHANGE);
     all.command::<refresh::Refresh>(CHANGE);
     all.command::<brake::Pause>(RECOVER);

@@ -44,6 +44,9 @@ pub struct Plan {
     pub spec: Spec,
     pub blueprint: Sealed,
     pub footprint: Footprint,
+    /// For the release that runs afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// The operation that is under way.
@@ -87,6 +90,8 @@ pub struct Release {
     pub runs: bool,
     /// The release that this one has brought back.
     pub rollback_to: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// The health of a service at one moment.

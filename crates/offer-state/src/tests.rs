@@ -113,7 +113,12 @@ impl World {
     }
 
     fn ask_for(&mut self, customer: &str, service: &str, places: &[(&str, u64)]) -> Result<u64, Reason> {
-        let plan = Plan { spec: spec(None), blueprint: Sealed(String::new()), footprint: footprint(places) };
+        let plan = Plan {
+            spec: spec(None),
+            blueprint: Sealed(String::new()),
+            footprint: footprint(places),
+            note: None,
+        };
         self.submit(customer, service, APPLY, Some(plan))
     }
 
@@ -207,8 +212,12 @@ fn one_operation_runs_at_a_time_and_only_in_a_state_that_fits() {
 fn the_digest_of_another_customers_upload_is_of_no_use_and_an_unused_upload_expires() {
     let mut world = World::new();
     [1, 2].into_iter().for_each(|file| world.act("ann", AddUpload(digest(file), 5)).unwrap());
-    let plan =
-        Plan { spec: spec(Some(digest(1))), blueprint: Sealed(String::new()), footprint: footprint(&[]) };
+    let plan = Plan {
+        spec: spec(Some(digest(1))),
+        blueprint: Sealed(String::new()),
+        footprint: footprint(&[]),
+        note: None,
+    };
     assert_eq!(world.submit("bob", "s", APPLY, Some(plan.clone())), Err(Reason::Conflict));
     world.submit("ann", "s", APPLY, Some(plan)).unwrap();
     assert_eq!(world.act("ann", AddUpload(digest(3), 8 << 30)), Err(Reason::TooMany));
@@ -288,8 +297,12 @@ fn the_longest_outcome_fits_into_a_command() {
 fn a_rollback_withdraws_the_upload_of_the_submission() {
     let mut world = World::new();
     world.act("ann", AddUpload(digest(1), 5)).unwrap();
-    let plan =
-        Plan { spec: spec(Some(digest(1))), blueprint: Sealed(String::new()), footprint: footprint(&[]) };
+    let plan = Plan {
+        spec: spec(Some(digest(1))),
+        blueprint: Sealed(String::new()),
+        footprint: footprint(&[]),
+        note: None,
+    };
     let uploads = [(APPLY, Some(plan)), (Work::Rollback(None), None)].map(|(work, plan)| {
         world.submit("ann", "s", work, plan).unwrap();
         world.finish("ann", "s", false);
@@ -303,7 +316,8 @@ fn a_cancellation_reaches_the_leader_and_ends_with_its_operation() {
     let mut world = World::new();
     let is_cancelled =
         |world: &mut World| world.beat("first", Some(1)).duties.iter().any(|it| it.is_cancelled);
-    let plan = Plan { spec: spec(None), blueprint: Sealed(String::new()), footprint: footprint(&[]) };
+    let plan =
+        Plan { spec: spec(None), blueprint: Sealed(String::new()), footprint: footprint(&[]), note: None };
     let apply = world.submit("ann", "s", APPLY, Some(plan)).unwrap();
     assert_eq!((world.act("bob", Cancel(apply)), is_cancelled(&mut world)), (Err(Reason::NotFound), false));
     assert_eq!((world.act("ann", Cancel(apply)), is_cancelled(&mut world)), (Ok(()), true));

@@ -19,6 +19,7 @@ mod services;
 mod submissions;
 pub(crate) mod tokens;
 mod transfers;
+mod trial_calls;
 mod usage;
 
 use std::sync::Arc;
@@ -58,7 +59,11 @@ fn all_routes() -> Vec<Route<Server>> {
             "The last lines in the logs of the replicas"
         "GET /v1/services/{service}/data" Own replicas::get_data
             "The containers and timers of a service, or the entries of a container"
-        "POST /v1/services/{service}/call" Deploy replicas::call
+        "GET /v1/services/{service}/clients" Own trial_calls::get_clients
+            "The clients that a service lets in now"
+        "GET /v1/services/{service}/commands" Deploy trial_calls::get_commands
+            "The commands that the application declares, as the client of trial calls learns them"
+        "POST /v1/services/{service}/call" Deploy trial_calls::call
             "Sends a command as the client of trial calls, and returns the answer with its proof"
         "POST /v1/services/{service}/start" Deploy operations::start
             "Continues a stopped service"

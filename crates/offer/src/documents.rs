@@ -44,6 +44,10 @@ pub struct Submission {
     /// The public key of the client that a new service lets in if its description has no `[access]`.
     #[schemars(pattern(r"^[0-9a-fA-F]{64}$"))]
     pub client_key: Option<String>,
+    /// One line about the release that runs afterwards.
+    #[schemars(length(max = smr_cloud::releases::NOTE_CHARS_MAX), pattern(r"^[^\x00-\x1f\x7f-\x9f]*$"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
     /// Allows a change after which the service survives less.
     #[serde(default)]
     pub allow_less: bool,
@@ -177,6 +181,25 @@ pub struct Entry {
 #[serde(deny_unknown_fields)]
 pub struct TrialCall {
     pub command: String,
+    /// An object of named arguments, for which `command` is only the verb. It is JSON within a text, so that
+    /// numbers keep all their digits.
+    pub arguments: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Declared {
+    /// JSON within a text: `commands` has the `usage`, the `description`, and the schemas `arguments` and
+    /// `result` of each verb; `schemas` has those to which they refer. None if the application declares none.
+    pub catalog: Option<String>,
+}
+
+/// The clients that a service lets in now.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ClientList {
+    /// None if its description lists them by name.
+    pub keys: Option<Vec<String>>,
+    /// Whether `owner_key` is among them. The command line of an owner then adds the key of its machine.
+    pub admits_owners: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -237,6 +260,8 @@ pub struct LogQuery {
     /// The last so many lines. The default is 100.
     #[schemars(range(max = LOG_LINES_MAX))]
     pub lines: Option<u64>,
+    /// Only the lines of this source, among the last 4,000.
+    pub only: Option<smr_admin::logs::LogSource>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -262,6 +287,8 @@ pub struct Identity {
     pub customer: Option<Account>,
     /// The public key of the client that makes trial calls. A service has to list it in `[access]`.
     pub trial_key: String,
+    /// The same, only for tokens with the role `own`. A new service without `[access]` lists it.
+    pub owner_key: Option<String>,
     /// The programs with which a command may begin.
     pub interpreters: Vec<String>,
     /// Those of them that bring packages of the provider, as a rule the SDK.

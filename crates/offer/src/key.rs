@@ -64,6 +64,11 @@ impl Key {
         IdentityKey::from_seed(&self.derived(&format!("trial/{customer}")))
     }
 
+    /// As [`Key::trial_client`], but only for tokens with the role `own`.
+    pub(crate) fn owner_client(&self, customer: &Name) -> IdentityKey {
+        IdentityKey::from_seed(&self.derived(&format!("owner/{customer}")))
+    }
+
     /// By which servers recognise each other.
     pub(crate) fn channel(&self) -> ChannelKey {
         ChannelKey::from_seed(&self.derived("channel"))

@@ -51,6 +51,8 @@ pub(crate) struct Wanted<'a> {
     pub(crate) fuzzed_cost: Option<ProgramCost>,
     /// The client of a new service whose description lists none.
     pub(crate) client: Option<PublicKey>,
+    /// The key by which such a service also accepts its owners.
+    pub(crate) owner: Option<PublicKey>,
 }
 
 pub(crate) struct Planned {
@@ -90,6 +92,7 @@ impl<'a> Wanted<'a> {
             cost: None,
             fuzzed_cost: None,
             client: None,
+            owner: None,
         }
     }
 }
@@ -122,7 +125,7 @@ pub(crate) fn plan(
             .max(MILLICORES);
     }
     if description.clients.is_none() {
-        let first = || Some(Clients::Listed(wanted.client.into_iter().collect()));
+        let first = || Some(Clients::Listed(wanted.client.into_iter().chain(wanted.owner).collect()));
         description.clients = existing.map_or_else(first, |blueprint| blueprint.clients.clone());
     }
     let mut planned = place(wanted, &description, each, before, places);

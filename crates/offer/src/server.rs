@@ -140,7 +140,12 @@ impl Server {
     }
 
     pub(crate) fn sealed_plan(&self, spec: Spec, blueprint: &Blueprint) -> Plan {
-        Plan { spec, blueprint: self.key.seal(blueprint), footprint: planning::footprint(blueprint) }
+        Plan {
+            spec,
+            blueprint: self.key.seal(blueprint),
+            footprint: planning::footprint(blueprint),
+            note: None,
+        }
     }
 
     /// Brings the files of a service from the ledger to this server. Returns whether it has all programs.

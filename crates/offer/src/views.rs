@@ -118,7 +118,14 @@ pub(crate) async fn reading(record: &Record, diagnosis: &Diagnosis, provider: &P
 
 pub(crate) fn release(listed: &Listed) -> Release {
     let Listed { number, time, digest, runs, rollback_to, .. } = *listed;
-    Release { number, time_ms: time.0, digest: digest.to_string(), runs, rollback_to }
+    Release {
+        number,
+        time_ms: time.0,
+        digest: digest.to_string(),
+        runs,
+        rollback_to,
+        note: listed.note.clone(),
+    }
 }
 
 /// As `smrcloud descriptor --full` prints it, without the variables of the application.

@@ -3,7 +3,7 @@
 use smr_cloud::Deployed;
 use smr_cloud::apply::apply;
 use smr_cloud::problem::rescued_without;
-use smr_cloud::releases::{DryRun, rehearse};
+use smr_cloud::releases::{DryRun, annotate, rehearse};
 use smr_offer_state::Answer;
 use smr_plan::Blueprint;
 use smr_text::layout::fitted;
@@ -29,7 +29,14 @@ impl Operation for Apply<'_> {
         let (&Service { home, provider, options, follower, .. }, asked) = (service, self.blueprint);
         service.check_trust(asked)?;
         let (on_progress, cancelled) = (|progress| follower.progress(progress), follower.cancelled());
-        Ok(Box::pin(apply(home, asked, options, provider, self.allows_less, on_progress, cancelled)).await?)
+        let mut deployed =
+            Box::pin(apply(home, asked, options, provider, self.allows_less, on_progress, cancelled)).await?;
+        if let Some(note) = options.note.as_ref().filter(|_| deployed.shortfalls().is_empty())
+            && let Err(error) = annotate(service.dir, note).await
+        {
+            deployed.program_warnings.push(format!("The note of the release is not stored: {error}."));
+        }
+        Ok(deployed)
     }
 
     fn answer(&self, service: &Service<'_>, deployed: &Deployed) -> Answer {

@@ -25,6 +25,8 @@ pub use crate::state::releases::NoRollback;
 use crate::state::releases::Release;
 use crate::state::service::ServiceDir;
 
+pub const NOTE_CHARS_MAX: usize = 200;
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Listed {
     pub number: u32,
@@ -37,6 +39,8 @@ pub struct Listed {
     pub runs: bool,
     /// The release that this one has brought back.
     pub rollback_to: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// The releases that this machine keeps, the current one first.
@@ -45,11 +49,36 @@ pub struct Listed {
 /// The files of the service cannot be read.
 pub fn list(service: &ServiceDir, record: &Record) -> Result<Vec<Listed>, DeployError> {
     let kept = Programs::of(service).releases(&record.blueprint)?.kept;
-    let listed = |(age, Release { number, time, rollback_to, code })| {
+    let listed = |(age, Release { number, time, rollback_to, code, note })| {
         let programs = code.builds.all().map(|build| build.digest).collect();
-        Listed { number, time, digest: code.contents, programs, runs: age == 0, rollback_to }
+        Listed { number, time, digest: code.contents, programs, runs: age == 0, rollback_to, note }
     };
     Ok(kept.into_iter().rev().enumerate().map(listed).collect())
+}
+
+/// The note of a release, as a user has typed it.
+///
+/// # Errors
+/// It would not fit into a line of a list.
+pub fn checked_note(text: &str) -> Result<String, String> {
+    let fits = text.chars().count() <= NOTE_CHARS_MAX && !text.contains(char::is_control);
+    fits.then(|| text.trim().to_owned())
+        .ok_or_else(|| format!("a note is one line of at most {NOTE_CHARS_MAX} characters"))
+}
+
+/// Replaces the note of the current release. An empty one removes it.
+///
+/// # Errors
+/// The files of the service cannot be read or written.
+pub async fn annotate(service: &ServiceDir, note: &str) -> Result<(), DeployError> {
+    let _lock = locked(service).await?;
+    let (programs, name) = (Programs::of(service), service.name().clone());
+    let mut releases =
+        programs.releases(&service.record()?.ok_or(DeployError::NoProgram { name })?.blueprint)?;
+    if let Some(current) = releases.kept.last_mut() {
+        current.note = (!note.is_empty()).then(|| note.to_owned());
+    }
+    Ok(programs.keep_releases(&releases)?)
 }
 
 /// Whether the replicas may run a release that [`list`] does not have yet.

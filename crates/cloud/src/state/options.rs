@@ -17,6 +17,8 @@ pub struct DeployOptions {
     /// The directory of the description. A relative path of an application begins there.
     pub base: PathBuf,
     pub program: ProgramSource,
+    /// For the release that runs afterwards. `None` keeps the note that it has.
+    pub note: Option<String>,
     pub consent: Consent,
     pub lifetime: Lifetime,
     /// Whether a service that runs as described already is no error.
@@ -133,6 +135,7 @@ impl DeployOptions {
             machine: Machine { binary, host: Ipv4Addr::LOCALHOST.into(), tpm, offered_interpreters: None },
             base,
             program: ProgramSource::Described,
+            note: None,
             consent: Consent::default(),
             lifetime: Lifetime::Detached,
             may_run: false,

@@ -33,6 +33,8 @@ pub(crate) struct Release {
     /// The release that this one has brought back.
     pub(crate) rollback_to: Option<u32>,
     pub(crate) code: Code,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
 }
 
 /// What a release runs.
@@ -60,7 +62,7 @@ impl Releases {
         let number = self.kept.last().map_or(1, |last| last.number.saturating_add(1));
         let target = self.returning_to.and_then(|number| self.find(number));
         let rollback_to = target.filter(|it| it.code.contents == code.contents).map(|it| it.number);
-        self.kept.push(Release { number, time, rollback_to, code });
+        self.kept.push(Release { number, time, rollback_to, code, note: None });
         let earlier_bytes = |kept: &[Release]| kept.iter().rev().skip(1).map(|it| it.code.bytes).sum::<u64>();
         while self.kept.len() > RELEASES_MAX
             || self.kept.len() > 2 && earlier_bytes(&self.kept) > EARLIER_BYTES_MAX

@@ -24,6 +24,7 @@ pub(super) async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Er
     };
     Ok(Json(Identity {
         trial_key: call.server.key.trial_client(&customer.name).public().to_string(),
+        owner_key: Some(call.server.key.owner_client(&customer.name).public().to_string()),
         interpreters: names(|_| true),
         with_packages: names(upload::has_packages),
         customer: Some(customer),

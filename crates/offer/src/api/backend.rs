@@ -6,7 +6,7 @@ use std::time::Duration;
 use smr_cloud::{Home, Places, Record, ServiceDir};
 use smr_crypto::IdentityKey;
 use smr_offer_state::commands::{Acting, Authenticate, LEASE_MS, Note, NoteOrder};
-use smr_offer_state::{Reason, Service, Sha256, Token};
+use smr_offer_state::{Reason, Role, Service, Sha256, Token};
 use tempfile::TempDir;
 
 use super::call::Call;
@@ -23,7 +23,8 @@ pub(super) trait Backend: Send + Sync + Sized + 'static {
     /// The service of the path. An audit log gets the `purpose`, followed by the name of the service.
     fn open(call: &Call<Self>, purpose: &str) -> impl Future<Output = Result<Opened, Error>> + Send;
 
-    fn trial_client(call: &Call<Self>) -> IdentityKey;
+    /// The client that calls this service for the token of the request.
+    fn trial_client(call: &Call<Self>, record: &Record) -> IdentityKey;
 }
 
 /// The administrator's files of a service.
@@ -58,8 +59,11 @@ impl Backend for Server {
         Opened::with_replicas(call, service)
     }
 
-    fn trial_client(call: &Call) -> IdentityKey {
-        call.server.key.trial_client(&call.token.customer)
+    fn trial_client(call: &Call, record: &Record) -> IdentityKey {
+        let (key, Token { customer, role, .. }) = (&call.server.key, &call.token);
+        let owner = key.owner_client(customer);
+        let is_listed = record.blueprint.rights().is_some_and(|rights| rights.contains_key(&owner.public()));
+        if is_listed && *role >= Role::Own { owner } else { key.trial_client(customer) }
     }
 }
 

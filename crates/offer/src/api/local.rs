@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use smr_cloud::timers::{self, TimerReport, TimerRequest};
 use smr_cloud::{Home, Places, Record, RecordStore, health, releases};
 use smr_crypto::IdentityKey;
 use smr_offer_state::Role::{Deploy, Own, View};
@@ -20,7 +21,7 @@ use super::replicas::{self, look};
 use super::reply::{Json, Versioned};
 use super::route::routes;
 use super::router::Router;
-use super::{services, tokens};
+use super::{services, tokens, trial_calls};
 use crate::documents::{Descriptor, DescriptorQuery, Details, DetailsQuery, Error, Health, Identity};
 use crate::server::{Failure, StartError};
 use crate::views;
@@ -77,7 +78,9 @@ impl Console {
             "GET /v1/services/{service}/descriptor" View self::get_descriptor "The service key and the endpoints"
             "GET /v1/services/{service}/logs" Deploy replicas::get_logs "The last lines in the logs"
             "GET /v1/services/{service}/data" Own replicas::get_data "A part of the state"
-            "POST /v1/services/{service}/call" Deploy replicas::call "Sends a command, and returns the answer"
+            "GET /v1/services/{service}/commands" Deploy trial_calls::get_commands "The declared commands"
+            "POST /v1/services/{service}/timers" Own self::list_timers "Lists timers"
+            "POST /v1/services/{service}/call" Deploy trial_calls::call "Sends a command, and returns the answer"
         };
         tokio::spawn(self.listener.serve(Router::new(self.local.clone(), routes)));
         loop {
@@ -138,17 +141,18 @@ impl Backend for Local {
         call.server.opened(&name_of(call)?)
     }
 
-    fn trial_client(call: &Call) -> IdentityKey {
+    fn trial_client(call: &Call, _: &Record) -> IdentityKey {
         (call.server.client)()
     }
 }
 
 async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Error> {
-    let trial_key = Local::trial_client(&call).public().to_string();
+    let trial_key = (call.server.client)().public().to_string();
     Ok(Json(Identity {
         token: call.token,
         customer: None,
         trial_key,
+        owner_key: None,
         interpreters: Vec::new(),
         with_packages: Vec::new(),
     }))
@@ -193,6 +197,14 @@ async fn get_descriptor(call: Call, Query(query): Query<DescriptorQuery>) -> Res
         views::descriptor(&call.server.opened(&name_of(&call)?)?.record, &call.subject()?),
         &query,
     )
+}
+
+async fn list_timers(call: Call, Json(request): Json<TimerRequest>) -> Result<Json<TimerReport>, Error> {
+    if request.action.is_some() {
+        return Err(Reason::Forbidden.because("this console changes nothing; use `smrcloud timers`").into());
+    }
+    let list = async move |it: &Opened| timers::run(&it.dir, &it.record, &it.provider, &request, drop).await;
+    replicas::with_state(call.server.opened(&name_of(&call)?)?, list).await.map(Json)
 }
 
 fn name_of(call: &Call) -> Result<ServiceName, Error> {

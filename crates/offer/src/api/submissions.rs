@@ -2,6 +2,7 @@
 
 use smr_cloud::Record;
 use smr_cloud::apply::change_plan;
+use smr_cloud::releases::checked_note;
 use smr_crypto::{Digest, PublicKey};
 use smr_offer_state::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
 use smr_offer_state::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
@@ -31,6 +32,8 @@ pub(super) async fn plan(call: Call, Json(submission): Json<Submission>) -> Resu
 
 pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Result<Accepted, Error> {
     let (call, submission) = (&call, &submission);
+    let note =
+        submission.note.as_deref().map(checked_note).transpose().map_err(|why| malformed("body", why))?;
     call.submit(|service| async move {
         let (blueprint, plan) = planned(call, submission, service.as_ref()).await?;
         let conflict = |message: String| Err(Reason::Conflict.because(message).into());
@@ -61,7 +64,8 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
             reverses_migrations: submission.reverse_migrations,
         };
         let choices = ReleaseChoices { accepts_unknown_collections: submission.accept_unknown_collections, parks_timers: submission.park_timers, is_dry_run: submission.dry_run };
-Ok((work.with(choices), Some(call.server.sealed_plan(spec, &blueprint))))
+        let plan = smr_offer_state::Plan { note, ..call.server.sealed_plan(spec, &blueprint) };
+        Ok((work.with(choices), Some(plan)))
     })
     .await
 }
@@ -112,6 +116,7 @@ async fn planned_within(
     let client = client
         .map_err(|_| malformed("body", "`client_key` has 64 hexadecimal digits"))?
         .map(|key| PublicKey(key.0));
+    let owner = Some(call.server.key.owner_client(&call.customer()).public());
     let accounts = call.ask(ListAccounts { customer: Some(call.customer()) }).await?;
     let places = call.ask(ListPlaces { except: service.map(|service| service.id) }).await?;
     let created = service.filter(|service| service.is_created);
@@ -132,6 +137,7 @@ async fn planned_within(
             cost: submission.cost,
             fuzzed_cost: record.as_ref().and_then(|record| record.fuzzed_cost.clone()),
             client,
+            owner,
             ..Wanted::of(&submission.description, &builtins)
         };
         wanted.file_name = file_name.as_deref().unwrap_or(wanted.file_name);
@@ -157,7 +163,7 @@ fn shown(Planned { blueprint, prediction }: &Planned, record: Option<Record>) ->
     });
     let (change, mut warnings) = (change.transpose()?, blueprint.warnings.clone());
     if blueprint.rights().is_some_and(|rights| rights.is_empty()) {
-        warnings.push("No client is let in: list keys in [access], or name a `client_key`.".to_owned());
+        warnings.push("No client is let in: list keys in [access].".to_owned());
     }
     Ok(Plan {
         name: blueprint.name.to_string(),

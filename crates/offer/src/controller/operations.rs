@@ -92,7 +92,8 @@ impl Controller {
                     parks_timers,
                     ..Consent::default()
                 };
-                let options = &DeployOptions { consent, ..on.options.clone() };
+                let note = open.plan.as_ref().and_then(|plan| plan.note.clone());
+                let options = &DeployOptions { consent, note, ..on.options.clone() };
                 let (blueprint, on) = (&plan()?, &Target { options, ..*on });
                 self.prepare(service, open, blueprint, on).await?;
                 match is_dry_run {

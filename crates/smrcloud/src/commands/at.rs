@@ -1,5 +1,6 @@
 //! `--at` for the commands that submit no request: clients, commands with files, and an offer's own.
 
+mod admission;
 mod recovery;
 mod submission;
 
@@ -22,7 +23,12 @@ macro_rules! clients {
     ($($command:ty $(: $field:ident)?),+) => {$(
         impl Anywhere for $command {
             fn run_with(mut self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
-                let _descriptor = at.connect(&mut self$(.$field)?.service, &mut self$(.$field)?.key)?;
+                let client = &mut self$(.$field)?;
+                let (name, has_own_key) = (client.service.clone(), client.key.is_some());
+                let _descriptor = at.connect(&mut client.service, &mut client.key)?;
+                if let Some(offer) = at.offer().filter(|_| !has_own_key) {
+                    At { offer, output }.admit_owner(&name)?;
+                }
                 self.run(output)
             }
         }

@@ -5,12 +5,16 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::{Value, json};
+use smr_admin::logs::{Filter, LogSource};
 use smr_cloud::logs::Line;
 use smr_text::replicas::listed;
 use smr_wire::ReplicaId;
 
 use crate::administration::{Administration, Anywhere};
 use crate::output::{Output, Trouble, Unwritten, stream};
+
+/// The earlier lines among which those of one source are sought, unless `--lines` asks for more.
+const SEARCHED_LINES: usize = 10_000;
 
 #[derive(Args)]
 pub(crate) struct Logs {
@@ -24,15 +28,22 @@ pub(crate) struct Logs {
     /// Print at most this many earlier lines.
     #[arg(long, value_name = "N", default_value_t = 100)]
     lines: usize,
+    /// Print only the lines of this source.
+    #[arg(long, value_enum, value_name = "SOURCE")]
+    only: Option<LogSource>,
 }
 
 impl Anywhere for Logs {
     fn run_with(self, administration: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
         let mut logs = administration.logs(&self.service, self.replica.map(ReplicaId))?;
-        let mut lines_max = self.lines;
+        let (mut lines_max, mut filter) = (self.lines, self.only.map(Filter::new));
         loop {
-            let (lines, out_of_reach) = logs.read(lines_max)?;
-            let shown = show(output, &lines)?;
+            let searched = if filter.is_some() { lines_max.max(SEARCHED_LINES) } else { lines_max };
+            let (mut lines, out_of_reach) = logs.read(searched)?;
+            if let Some(filter) = &mut filter {
+                lines = filter.select(lines, lines_max);
+            }
+            let shown = show(output, &lines, self.only)?;
             if !self.follow && !out_of_reach.is_empty() {
                 let replicas = listed(&out_of_reach);
                 return Err(Trouble::new(format!("the logs of these replicas are out of reach: {replicas}")));
@@ -45,13 +56,17 @@ impl Anywhere for Logs {
     }
 }
 
-fn show(output: Output, lines: &[Line]) -> Result<ControlFlow<()>, Unwritten> {
+fn show(output: Output, lines: &[Line], only: Option<LogSource>) -> Result<ControlFlow<()>, Unwritten> {
     if lines.is_empty() {
         return Ok(ControlFlow::Continue(()));
     }
-    let text = |line: &Line| match output.json {
-        true => document(line).to_string(),
-        false => format!("{}  {}", line.replica, line.text),
+    let text = |line: &Line| match (output.json, only) {
+        (true, Some(LogSource::Application)) => {
+            json!({ "timestamp": line.time, "line": line.text, "replica": line.replica.0 }).to_string()
+        }
+        (false, Some(LogSource::Application)) => format!("{}  {}", line.time, line.text),
+        (true, _) => document(line).to_string(),
+        (false, _) => format!("{}  {}", line.replica, line.text),
     };
     stream(&lines.iter().map(text).collect::<Vec<_>>().join("\n"))
 }

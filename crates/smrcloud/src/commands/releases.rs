@@ -39,8 +39,10 @@ impl Anywhere for Releases {
 }
 
 fn line(release: &Release, current: &str) -> String {
-    let Release { number, time_ms, digest, runs, rollback_to } = release;
+    let Release { number, time_ms, digest, runs, rollback_to, note } = release;
     let rollback = rollback_to.map(|number| format!("rollback to {number}"));
-    let notes = Vec::from_iter(runs.then(|| current.to_owned()).into_iter().chain(rollback)).join(", ");
+    let notes =
+        Vec::from_iter(runs.then(|| current.to_owned()).into_iter().chain(rollback).chain(note.clone()))
+            .join(", ");
     format!("{number:>7}  {}  {digest:.16}  {notes}", utc(Timestamp(*time_ms))).trim_end().to_owned()
 }

@@ -12,7 +12,7 @@ use smr_app::builtin;
 use smr_cloud::losses::at_restart;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::provider::kubernetes::reporting_waits;
-use smr_cloud::releases::DryRun;
+use smr_cloud::releases::{DryRun, checked_note};
 use smr_cloud::{
     Consent, Departure, DeployOptions, Deployed, Lifetime, Losses, ProgramSource, Record, RecordStore,
     Removed, ServiceDir, Supervision, health,
@@ -39,6 +39,9 @@ use crate::services;
 pub(crate) struct Up {
     /// The service description, or the name of a service that exists.
     pub(super) description: PathBuf,
+    /// One line about this release, which `releases` and the console show.
+    #[arg(long, value_name = "TEXT", value_parser = checked_note)]
+    pub(super) note: Option<String>,
     /// Return when the service is ready. A supervisor continues in the background.
     #[arg(long)]
     detach: bool,
@@ -98,6 +101,8 @@ impl Up {
         let lifetime = if self.detach { Lifetime::Detached } else { Lifetime::WithParent };
         let mut options = DeployOptions {
             lifetime,
+            may_run: self.note.is_some() && self.detach,
+            note: self.note,
             is_supervised: self.detach && !self.no_supervisor,
             program: if known.is_some() { ProgramSource::Current } else { ProgramSource::Described },
             consent: Consent {

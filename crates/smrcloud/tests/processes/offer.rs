@@ -3,6 +3,7 @@
 mod backups;
 mod customers;
 mod greedy;
+mod owners;
 mod requests;
 mod routes;
 mod scale;

@@ -310,6 +310,7 @@ fn planned(faults: u16, places: &[PlaceUse]) -> (Blueprint, Plan) {
 
 fn plan(spec: Spec, blueprint: &Blueprint) -> Plan {
     Plan {
+        note: None,
         spec,
         blueprint: Sealed(serde_json::to_string(blueprint).unwrap()),
         footprint: footprint(blueprint),

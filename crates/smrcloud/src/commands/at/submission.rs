@@ -49,7 +49,8 @@ impl At<'_> {
             ("--accept-replay", up.accept_replay),
             ("--tpm", up.tpm.is_some()),
         ])?;
-        if let Some(name) = name_of_service(&up.description).filter(|_| !up.size.is_stated() && !up.dry_run) {
+        let only_starts = !up.size.is_stated() && !up.dry_run && up.note.is_none();
+        if let Some(name) = name_of_service(&up.description).filter(|_| only_starts) {
             up.cost.check_unused()?;
             return self.ready(self.operate(&Method::POST, &path(name, "/start")?, &Payload::Nothing)?);
         }
@@ -60,6 +61,7 @@ impl At<'_> {
                 allow_less: up.yes,
                 reverse_migrations: up.reverse_migrations,
                 dry_run: up.dry_run,
+                note: up.note.clone(),
                 ..with_consent(submission, up.consent)
             },
         )

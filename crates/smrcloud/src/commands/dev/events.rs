@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 use serde_json::Value;
+use smr_admin::logs::{Entry, LogSource};
 use smr_plan::ServiceName;
 use smr_text::layout::fitted;
 
@@ -106,35 +107,8 @@ impl Events {
 
 /// The part of a line of the replica's log that the author of the application wants to read.
 pub(super) fn for_author(line: &str) -> Option<String> {
-    if let Ok(entry) = serde_json::from_str::<Value>(line)
-        && let (Some(level), Some(fields)) = (entry["level"].as_str(), entry["fields"].as_object())
-    {
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let others =
-            fields.iter().filter(|(name, _)| *name != "message").map(|(name, value)| match &**name {
-                "line" => text(value),
-                name => format!("{name}={}", text(value)),
-            });
-        let words: Vec<String> = fields.get("message").map(text).into_iter().chain(others).collect();
-        return (entry["target"] == "application" || level == "ERROR").then(|| words.join(" "));
-    }
-    // A Rust program prints into the log itself.
-    let Some((level, target, text)) = entry(line) else { return Some(line.to_owned()) };
-    let printed = text.strip_prefix("line=").map(unquoted);
-    (target == "application" || level == "ERROR").then(|| printed.unwrap_or_else(|| text.to_owned()))
-}
-
-/// The level, target and text of `TIME LEVEL TARGET: TEXT`.
-fn entry(line: &str) -> Option<(&str, &str, &str)> {
-    let (time, rest) = line.split_once(' ')?;
-    let (level, rest) = rest.trim_start().split_once(' ')?;
-    let (target, text) = rest.split_once(": ")?;
-    (time.ends_with('Z') && ["INFO", "WARN", "ERROR"].contains(&level)).then_some((level, target, text))
-}
-
-/// The escapes of Rust are those of JSON, but for control characters. These stay escaped.
-fn unquoted(field: &str) -> String {
-    serde_json::from_str(field).unwrap_or_else(|_| field.to_owned())
+    let Entry { source, is_error, text } = Entry::of(line);
+    (source == LogSource::Application || is_error).then_some(text)
 }
 
 #[cfg(test)]

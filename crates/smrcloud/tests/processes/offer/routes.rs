@@ -17,7 +17,8 @@ fn least_role(line: &str) -> &'static str {
             "own"
         }
         _ if has(&["/timers", "/inspect", "/pause", "/resume", "/set-time", "/cancel"]) => "own",
-        _ if has(&["/logs", "/submission", "POST", "PUT"]) => "deploy",
+        _ if has(&["/clients", "/admit"]) => "own",
+        _ if has(&["/logs", "/commands", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
 }
@@ -69,7 +70,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 46);
+    assert_eq!(lines.len(), 49);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -81,6 +82,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
         Some("restore") => format!("-d '{}'", json!({ "backup": backup })),
         Some("replace") => r#"-d '{"replicas":[0]}'"#.to_owned(),
         Some("pause" | "resume") => r#"-d '{"verb":"put"}'"#.to_owned(),
+        Some("admit") => format!(r#"-d '{{"key":"{:064}"}}'"#, 0),
         Some("call") => r#"-d '{"command":"size"}'"#.to_owned(),
         _ => String::new(),
     };

@@ -1,0 +1,27 @@
+//! Lets the client key of this machine into a service that accepts its owners.
+
+use smr_admin::operations::admit::Admit;
+use smr_offer::documents::ClientList;
+use smr_text::layout::fitted;
+
+use super::{At, path};
+use crate::administration::Administration;
+use crate::client_key::ClientKey;
+use crate::offer::client_key_file;
+use crate::output::{Output, Trouble};
+
+impl At<'_> {
+    pub(super) fn admit_owner(&self, service: &str) -> Result<(), Trouble> {
+        // A lesser role gets no list, and an earlier server has none. The service itself decides then.
+        let Ok(list) = self.offer.get::<ClientList>(&path(service, "/clients")?) else { return Ok(()) };
+        let key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
+        if !list.admits_owners || list.keys.iter().flatten().any(|listed| *listed == key.to_string()) {
+            return Ok(());
+        }
+        // Standard output belongs to the client, so the operation shows no progress.
+        self.offer.submit(service, &Admit { key }, Output { json: true })?;
+        self.output
+            .note(&fitted(&format!("{service} accepts its owners, and now lets in this machine: {key}")));
+        Ok(())
+    }
+}
