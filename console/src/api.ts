@@ -53,6 +53,9 @@ export async function ask<T = undefined>(path: string, options: Options = {}): P
   return (response.status === 204 ? undefined : await response.json()) as T;
 }
 
+export const operate = (name: string, verb: string, body?: unknown) =>
+  ask<Schema["Operation"]>(`services/${encodeURIComponent(name)}/${verb}`, { method: "POST", body });
+
 export async function send(
   path: string,
   { method, body, version, timeoutMs = TIMEOUT_MS }: Options,

@@ -17,7 +17,8 @@ interface ChangeProps {
   title: string;
   role: Schema["Role"];
   steps: string[];
-  words: string[];
+  /** Of the command that does the same, if there is one. */
+  words?: string[];
   act: () => Promise<Result>;
   /** The user has to type this name first. */
   erases?: string;
@@ -98,10 +99,17 @@ export function Dialog({
                 <li>{step}</li>
               ))}
             </ol>
-            <p class="quiet">
-              {isLocal ? "This console changes nothing. Type this in a terminal:" : "The same in a terminal:"}
-            </p>
-            <Command words={words} />
+            {words && (
+              <>
+                {" "}
+                <p class="quiet">
+                  {isLocal
+                    ? "This console changes nothing. Type this in a terminal:"
+                    : "The same in a terminal:"}
+                </p>
+                <Command words={words} />
+              </>
+            )}
             {erases && !isLocal && (
               <Field label={`Type ${erases} to confirm`} value={name} onValue={setName} />
             )}

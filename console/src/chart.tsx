@@ -1,4 +1,4 @@
-// One figure over the last hour, or over the time for which there are measurements.
+// One figure over a range of time that ends now, with a scale from zero.
 
 import { useState } from "preact/hooks";
 
@@ -6,26 +6,33 @@ import type { Schema } from "./api";
 import { clock } from "./words";
 
 const [WIDTH, HEIGHT] = [300, 80];
-const [SHORTEST_MS, LONGEST_MS] = [120_000, 3_600_000];
 
 interface Props {
   title: string;
   hour: Schema["Interval"][];
+  fromMs: number;
   nowMs: number;
   read: (interval: Schema["Interval"]) => number | undefined;
   show: (value: number) => string;
 }
 
-export function Chart({ title, hour, nowMs, read, show }: Props) {
+/** The least round value that is not below `most`. Its half is round too. */
+export function scaleTop(most: number): number {
+  const unit = 10 ** Math.floor(Math.log10(most || 1));
+  return unit * ([1, 2, 4, 6, 8].find((step) => step * unit >= most) ?? 10);
+}
+
+export function Chart({ title, hour, fromMs, nowMs, read, show }: Props) {
   const [pointedMs, setPointedMs] = useState<number>();
   const points = hour.flatMap((interval) => {
-    const value = interval.to_ms - interval.from_ms < 1000 ? undefined : read(interval);
+    const value =
+      interval.to_ms - interval.from_ms < 1000 || interval.to_ms <= fromMs ? undefined : read(interval);
     return value === undefined ? [] : [{ ...interval, value }];
   });
-  const fromMs = nowMs - Math.min(LONGEST_MS, Math.max(SHORTEST_MS, nowMs - (hour[0]?.from_ms ?? nowMs)));
   const most = Math.max(0, ...points.map((point) => point.value));
+  const top = scaleTop(most);
   const x = (ms: number) => (WIDTH * Math.max(ms - fromMs, 0)) / (nowMs - fromMs);
-  const y = (value: number) => HEIGHT - 1 - (most && ((HEIGHT - 4) * value) / most);
+  const y = (value: number) => HEIGHT * (1 - value / top);
   const steps = points.map(
     ({ from_ms, to_ms, value }, index) =>
       `${points[index - 1]?.to_ms === from_ms ? "L" : "M"}${x(from_ms)} ${y(value)}H${x(to_ms)}`,
@@ -51,23 +58,33 @@ export function Chart({ title, hour, nowMs, read, show }: Props) {
             ? `at ${clock(pointed.to_ms)}`
             : points.length > 0
               ? `highest ${show(most)}`
-              : "not measured yet"}
+              : "not measured in this range"}
         </span>
       </p>
-      <svg
-        viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
-        preserveAspectRatio="none"
-        aria-hidden="true"
-        onPointerMove={point}
-        onPointerLeave={() => setPointedMs(undefined)}
-      >
-        <path class="area" d={areas.join("")} />
-        <path class="line" d={steps.join("")} />
-      </svg>
-      <p class="axis quiet">
-        <span>{clock(fromMs)}</span>
-        <span>now</span>
-      </p>
+      <div class="plot">
+        <p class="scale quiet">
+          {[top, top / 2, 0].map((value) => (
+            <span>{show(value)}</span>
+          ))}
+        </p>{" "}
+        <svg
+          viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
+          preserveAspectRatio="none"
+          aria-hidden="true"
+          onPointerDown={point}
+          onPointerMove={point}
+          onPointerLeave={() => setPointedMs(undefined)}
+        >
+          <path class="rules" d={[0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join("")} />{" "}
+          <path class="area" d={areas.join("")} />
+          <path class="line" d={steps.join("")} />
+        </svg>
+        <p class="axis quiet">
+          <span>{clock(fromMs)}</span>
+          <span>{clock((fromMs + nowMs) / 2)}</span>
+          <span>now</span>
+        </p>
+      </div>
     </section>
   );
 }

@@ -6,6 +6,7 @@ import { useErrorBoundary, useState } from "preact/hooks";
 import { type Failure, type Schema, token } from "./api";
 import { Identity, useEvent, useIdentity, useRoute } from "./hooks";
 import { Audit, Tokens, Usage } from "./pages/account";
+import { AllBackups } from "./pages/backups";
 import { NewService } from "./pages/editor";
 import { Customers, Places } from "./pages/provider";
 import { Service } from "./pages/service";
@@ -18,6 +19,7 @@ const TOKEN = /SMRCLOUD-TOKEN-[0-9a-f]{64}/i;
 /** Each has its path, its name, the least role, and its page. A local console has only the first. */
 const PAGES = [
   ["services", "Services", "view", Services],
+  ["backups", "Backups", "own", AllBackups],
   ["usage", "Usage", "view", Usage],
   ["tokens", "Tokens", "own", Tokens],
   ["audit", "Audit log", "own", Audit],

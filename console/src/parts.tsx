@@ -150,7 +150,7 @@ export function Command({ words }: { words: string[] }) {
   return <Code what="the command" text={command(words, useIdentity().isLocal)} />;
 }
 
-type FieldProps = Pick<InputHTMLAttributes, "placeholder" | "required" | "autoFocus"> & {
+type FieldProps = Pick<InputHTMLAttributes, "placeholder" | "maxLength" | "required" | "autoFocus"> & {
   label: string;
   hint?: ComponentChildren;
   type?: "text" | "password" | "date";
@@ -179,21 +179,28 @@ export function Field({ label, hint, onValue, ...input }: FieldProps) {
 
 interface SelectProps<T> {
   label: string;
+  hint?: string;
   value: T;
   options: [T, string][];
   onValue: (value: T) => void;
 }
 
-export function Select<T extends string>({ label, value, options, onValue }: SelectProps<T>) {
+export function Select<T extends string>({ label, hint, value, options, onValue }: SelectProps<T>) {
   const id = useId();
   return (
     <div class="field">
       <label for={id}>{label}</label>
-      <select id={id} value={value} onChange={(event) => onValue(event.currentTarget.value as T)}>
+      <select
+        id={id}
+        aria-describedby={hint ? `${id}-hint` : undefined}
+        value={value}
+        onChange={(event) => onValue(event.currentTarget.value as T)}
+      >
         {options.map(([value, text]) => (
           <option value={value}>{text}</option>
         ))}
       </select>
+      {hint && <small id={`${id}-hint`}>{hint}</small>}
     </div>
   );
 }

@@ -20,12 +20,20 @@ export const number = (value: number) =>
 
 export const counted = (count: number, noun: string) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 
-export const cores = (millicores: number) => number(millicores / 1000);
+export const cores = (millicores: number) => counted(millicores / 1000, "core");
 
 export function bytes(count: number): string {
   const step = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), SIZES.length - 1);
   return `${number(count / 1024 ** step)} ${SIZES[step] ?? ""}`;
 }
+
+/** For an input, which `readBytes` reads as the same count. */
+export const exactBytes = (count: number) =>
+  count % 2 ** 28 === 0 && count >= 2 ** 30
+    ? `${count / 2 ** 30} GiB`
+    : count % 1e6 === 0
+      ? `${count / 1e6} MB`
+      : `${count / 2 ** 20} MiB`;
 
 export function span(ms: number): string {
   if (ms < 1000) return `${number(ms)} ms`;
@@ -37,6 +45,9 @@ export function span(ms: number): string {
 
 export const moment = (ms: number) =>
   new Date(ms).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+export const distance = (ms: number, nowMs = Date.now()) =>
+  ms > nowMs ? `in ${span(ms - nowMs)}` : `${span(nowMs - ms)} ago`;
 
 export const clock = (ms: number) => new Date(ms).toLocaleTimeString("en-GB", { timeStyle: "short" });
 

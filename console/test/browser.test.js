@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import { kill } from "node:process";
 import { test } from "node:test";
 
-import { Scene } from "./scene.js";
+import { PYTHON, Scene } from "./scene.js";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const MARKUP = "<marquee><script>alert(1)</script>";
@@ -18,25 +18,8 @@ async function choose(scene, source) {
   await scene.page.getByLabel("Choose files").setInputFiles(file);
 }
 
-async function finish(scene, ...buttons) {
-  for (const name of buttons) {
-    await scene.press(name);
-    await scene.page.getByRole("dialog").waitFor();
-  }
-  const end = scene.page.getByRole("dialog").locator(".notice.good, .notice.bad");
-  assert.match(await end.textContent(), /^Done in/);
-  await scene.press("Close");
-  await scene.page.getByRole("dialog").waitFor({ state: "hidden" });
-}
-
 test("a provider adds a customer, who deploys the clinic, releases it again and goes back", async (test) => {
-  const scene = await Scene.start(test, [
-    "serve",
-    "--dir",
-    ".",
-    "--interpreters",
-    join(ROOT, "sdk/python/.build/venv/bin/python3"),
-  ]);
+  const scene = await Scene.start(test, ["serve", "--dir", ".", "--interpreters", PYTHON]);
   const { page } = scene;
   await scene.logIn(`SMRCLOUD-TOKEN-${"0".repeat(64)}`);
   await scene.sees("unknown, revoked or expired");
@@ -78,7 +61,7 @@ test("a provider adds a customer, who deploys the clinic, releases it again and 
   await choose(scene, CLINIC.replace("    slots.put(", "    print(doctor, flush=True)\n    slots.put("));
   await scene.sees("4 replicas with");
   await scene.check("new");
-  await finish(scene, "Review and deploy", "Deploy");
+  await scene.finish("Review and deploy", "Deploy");
   await scene.sees("Tolerates 1 more failure");
   await killReplica(
     test,
@@ -91,11 +74,11 @@ test("a provider adds a customer, who deploys the clinic, releases it again and 
   await scene.sees("Verified in this browser");
   await scene.open("Change");
   await choose(scene, CLINIC.replace('"taken"', '"sold out"'));
-  await finish(scene, "Review and apply", "Apply");
+  await scene.finish("Review and apply", "Apply");
   await scene.open("Call");
   assert.equal(await scene.call("book 9:00 Bob"), "sold out");
   await scene.open("Releases");
-  await finish(scene, "Go back: Return to release 1", "Go back");
+  await scene.finish("Go back: Return to release 1", "Go back");
   await scene.open("Call");
   assert.equal(await scene.call("book 9:00 Bob"), "taken");
   test.diagnostic(`from the form to the first release again: ${Date.now() - began} ms`);
@@ -127,9 +110,11 @@ test("a provider adds a customer, who deploys the clinic, releases it again and 
   await scene.check("finding");
   await scene.press("Close");
   await scene.open("Releases");
-  await finish(scene, "Back up", "Back up");
-  await scene.sees("Restore");
   await scene.check("releases");
+  await scene.open("Backups");
+  await scene.finish("Back up", "Back up");
+  await scene.sees("Download");
+  await scene.check("backups");
   for (const name of ["Usage", "Audit log", "Services"]) {
     await scene.open(name);
     await scene.check(name.toLowerCase());
@@ -173,6 +158,10 @@ test("one operator sees a lost zone and its return, and that the page is cut off
   await scene.open("Call");
   assert.equal(await scene.call(`put a ${MARKUP}`), "ok");
   await scene.sees("Verified in this browser");
+  await scene.open("Timers");
+  await scene.sees("has set no timers");
+  await scene.open("Backups");
+  await scene.check("local-backups");
   await scene.open("Overview");
   scene.run(
     "bench",
@@ -185,6 +174,8 @@ test("one operator sees a lost zone and its return, and that the page is cut off
     "2",
   );
   await scene.sees("Survives the loss of a zone");
+  await scene.press("2 min", "radio");
+  await scene.sees("The last 2 minutes");
   await scene.check("local");
   await killReplica(test, scene, "desk");
 

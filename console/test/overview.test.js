@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { scaleTop } from "../src/chart";
 import { Tolerance } from "../src/pages/overview";
 
 /** The text of elements whose components have no state. */
@@ -29,4 +30,8 @@ test("each risk shows its cause and cure, although the service tolerates a failu
     textOf(Tolerance({ state: "running", status })),
     /needs attention.*stream mails is full.Start its worker.A cause.A cure.*Replica 2 has a stalled disk/,
   );
+});
+
+test("the scale of a chart ends at a round value", () => {
+  assert.deepEqual([0, 0.3, 1, 17, 801].map(scaleTop), [1, 0.4, 1, 20, 1000]);
 });

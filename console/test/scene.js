@@ -13,6 +13,8 @@ import { createInterface } from "node:readline";
 import axeCore from "axe-core";
 import { chromium } from "playwright-core";
 
+export const PYTHON = join(import.meta.dirname, "../../sdk/python/.build/venv/bin/python3");
+
 const PREFIX = "/below/a/path";
 
 const VIEWS = { wide: { width: 1240, height: 800 }, narrow: { width: 375, height: 700 } };
@@ -57,6 +59,17 @@ export class Scene {
 
   run = (...words) => execFileSync(env.SMRCLOUD, words, { env: this.env(), encoding: "utf8", stdio: "pipe" });
 
+  /** Runs a line in which `smrcloud` has the provider's login and `--at`, in a home of its own. */
+  shell(line) {
+    const login = `echo ${this.token} | $SMRCLOUD login ${this.url} >&2`;
+    const script = `${login}; smrcloud() { $SMRCLOUD "$@" --at ${this.url}; }; ${line}`;
+    return execFileSync("sh", ["-ec", script], {
+      env: { ...env, SMRCLOUD_HOME: join(this.dir, "laptop") },
+      encoding: "utf8",
+      stdio: "pipe",
+    });
+  }
+
   forward(asked, response) {
     if (this.isCutOff || !asked.url.startsWith(PREFIX)) return asked.socket.destroy();
     const { method, headers } = asked;
@@ -80,7 +93,25 @@ export class Scene {
     await control.press(["radio", "checkbox"].includes(role) ? "Space" : "Enter");
   }
 
-  open = (name) => this.press(name, "link");
+  /** A tab of a service precedes the page of the same name. */
+  async open(name) {
+    await this.page.getByRole("link", { name, exact: true }).last().press("Enter");
+  }
+
+  /** Opens a dialog with the first button, confirms it with the second, and returns its result. */
+  async perform(opening, confirming, fill) {
+    const dialog = this.page.getByRole("dialog");
+    await this.press(opening);
+    await dialog.waitFor();
+    await fill?.();
+    await this.press(confirming);
+    const result = await dialog.locator(".notice.good, .notice.bad").textContent();
+    await this.press(/^(Close|Cancel)$/);
+    await this.page.locator("dialog").waitFor({ state: "detached" });
+    return result;
+  }
+
+  finish = async (...steps) => assert.match(await this.perform(...steps), /^Done in/);
 
   type = async (label, text) =>
     (await this.control((it) => it.getByLabel(label, { exact: true }))).fill(text);
@@ -93,7 +124,14 @@ export class Scene {
   }
 
   async call(command) {
+    await this.sees(/^Send$/);
+    const forms = this.page.getByLabel("Form", { exact: true });
+    if ((await forms.count()) > 0) await forms.selectOption("");
     await this.type("Command", command);
+    return this.send();
+  }
+
+  async send() {
     await Promise.all([this.page.waitForResponse(/\/call$/), this.press("Send")]);
     return this.page.locator(".answer").textContent();
   }

@@ -7,7 +7,8 @@ import { Dialog } from "../change";
 import { Description } from "../description";
 import { useIdentity, useRoute, useSettled } from "../hooks";
 import { Busy, Card, Choice, Command, Field, Form, Loading, Title } from "../parts";
-import { capitalised, counted, HAZARDS, readBytes, readNumber } from "../words";
+import { capitalised, counted, exactBytes, HAZARDS, readBytes, readNumber } from "../words";
+import { Clients, useClients } from "./clients";
 import { Plan } from "./plan";
 import { archive, Program } from "./program";
 import type { Props } from "./tab";
@@ -22,10 +23,11 @@ const WISHES = [
   ["back_within", "Back after a failure within", "10 s"],
 ] as const;
 
-const REPLACES_CLIENTS = "Only the listed clients keep access. Also list the key that deployed the service.";
-
 export function NewService() {
-  const text = `name = "my-service"\n\n[application]\nbuiltin = "kv"\n\n[wish]\nsurvives = ["intruder"]\n\n[access]\nclients = ["${useIdentity().trial_key}"]\n`;
+  const { may, owner_key, trial_key } = useIdentity();
+  // Without the section, only owners could call the service from here.
+  const access = may("own") ? "" : `\n[access]\nclients = ["${owner_key}", "${trial_key}"]\n`;
+  const text = `name = "my-service"\n\n[application]\nbuiltin = "kv"\n\n[wish]\nsurvives = ["intruder"]\n${access}`;
   return (
     <>
       <Title text="New service" note="Say what it must survive. The plan follows as you type." />
@@ -59,7 +61,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
   const [files, setFiles] = useState<File[]>([]);
   const [size, setSize] = useState({
     cores: last.millicores ? String(last.millicores / 1000) : "",
-    memory: last.memory_bytes ? `${last.memory_bytes / 2 ** 20} MiB` : "",
+    memory: last.memory_bytes ? exactBytes(last.memory_bytes) : "",
   });
   const submission = () => ({
     description: description.text,
@@ -68,6 +70,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
   });
   const { plan, failure, isCurrent } = usePlan(JSON.stringify([description.text, size]), submission);
   const [isOpen, setOpen] = useState(false);
+  const [note, setNote] = useState("");
   const [share, setShare] = useState<number>();
   const [name, isNew, survives] = [
     description.word("name"),
@@ -78,16 +81,23 @@ function Editor({ last, version, onBegun }: EditorProps) {
   const obstacle =
     useObstacle(name, isNew) ??
     (!isBuiltIn && files.length === 0 && !last.upload ? "Choose your program first." : undefined);
-  const replacesClients = !new Description(last.description).get("access") && !!description.get("access");
+  const clients = useClients(new Description(last.description), description, isNew);
   const submit = async () => {
     const uploaded =
       files.length > 0 ? (await upload(await archive(files, description), setShare)).sha256 : last.upload;
-    const body = { ...submission(), upload: uploaded, allow_less: !!plan?.weaker };
+    const body = {
+      ...submission(),
+      upload: uploaded,
+      note: note.trim() || undefined,
+      allow_less: !!plan?.weaker,
+    };
     const operation = await ask<Schema["Operation"]>(`services/${name}`, { method: "PUT", body, version });
     onBegun?.(operation.id);
     return operation;
   };
-  const flags = Object.entries(size).flatMap(([flag, value]) => (value ? [`--${flag}`, value] : []));
+  const flags = Object.entries({ ...size, note }).flatMap(([flag, value]) =>
+    value ? [`--${flag}`, value] : [],
+  );
   const words = ["up", `${name}.toml`, ...flags, ...(plan?.weaker ? ["--yes"] : [])];
   return (
     <>
@@ -111,6 +121,13 @@ function Editor({ last, version, onBegun }: EditorProps) {
                 describe(description);
                 setFiles(files);
               }}
+            />
+            <Field
+              label="Note of the release"
+              hint="Optional. “Releases” shows it beside the time."
+              maxLength={200}
+              value={note}
+              onValue={setNote}
             />
             <fieldset>
               <legend>What must it survive?</legend>
@@ -157,7 +174,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
                 />
               </div>
             </fieldset>
-            <Clients description={description} onChange={describe} />
+            <Clients keys={clients.keys} description={description} onChange={describe} />
           </fieldset>
           <details>
             <summary>The description as text</summary>
@@ -175,7 +192,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
         </div>
         <Card title="The plan">
           <Plan plan={plan} failure={failure} />
-          {replacesClients && <p class="notice warn">{REPLACES_CLIENTS}</p>}
+          {clients.warning && <p class="notice warn">{clients.warning}</p>}
           {obstacle && <p class="notice warn">{obstacle}</p>}
           <button class="primary" disabled={!plan || !isCurrent || !!obstacle}>
             {isNew ? "Review and deploy" : "Review and apply"}
@@ -187,7 +204,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
         <Dialog
           label={isNew ? "Deploy" : "Apply"}
           title={`${isNew ? "Deploy" : "Change"} ${name}`}
-          steps={[...steps(plan, isNew, files.length > 0), ...(replacesClients ? [REPLACES_CLIENTS] : [])]}
+          steps={[...steps(plan, isNew, files.length > 0), ...(clients.warning ? [clients.warning] : [])]}
           words={words}
           act={submit}
           onClose={(hasSucceeded) => {
@@ -249,50 +266,4 @@ function steps(plan: Schema["Plan"], isNew: boolean, hasFiles: boolean): string[
         ]),
     ...(plan.weaker ? [`It survives less afterwards: ${plan.weaker}.`] : []),
   ];
-}
-
-function Clients({
-  description,
-  onChange,
-}: {
-  description: Description;
-  onChange: (description: Description) => void;
-}) {
-  const { trial_key } = useIdentity();
-  const [typed, setTyped] = useState("");
-  const keys = description.list("access.clients");
-  const own = keys.filter((key) => key !== trial_key);
-  const split = (text: string) => text.split(/[\s,;]+/).filter(Boolean);
-  const list = (own: string[], hasTrial: boolean) =>
-    onChange(description.with({ "access.clients": hasTrial ? [...own, trial_key] : own }));
-  const stated = description.get("access.clients");
-  if (stated && !Array.isArray(stated)) {
-    return (
-      <p class="quiet">The text below lists the clients by name. The key for trial calls is {trial_key}.</p>
-    );
-  }
-  return (
-    <fieldset>
-      <legend>Which clients may call it?</legend>
-      <Choice
-        label="Trial calls from this console"
-        hint="The provider has their key."
-        isOn={keys.includes(trial_key)}
-        onToggle={(isOn) => list(own, isOn)}
-      />
-      <Field
-        label="Public keys of your clients"
-        hint={
-          stated
-            ? "“smrcloud key client.key” makes a key, and prints its public half."
-            : "The service keeps its clients unless you change this part. Then list all of them."
-        }
-        value={split(typed).join() === own.join() ? typed : own.join(" ")}
-        onValue={(text) => {
-          setTyped(text);
-          list(split(text), keys.includes(trial_key));
-        }}
-      />
-    </fieldset>
-  );
 }

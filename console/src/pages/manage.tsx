@@ -1,27 +1,28 @@
-// The releases, backups and operations of a service, and the changes that need no description.
+// The releases and operations of a service, and the changes that need no description.
 
 import { useState } from "preact/hooks";
 
-import { ask, save, type Schema, send } from "../api";
+import { ask, operate, type Schema } from "../api";
 import { Change, Progress } from "../change";
-import { useAction, useIdentity, useRoute } from "../hooks";
-import { Badge, Busy, Card, Field, Loading, Table, Trouble } from "../parts";
-import { bytes, capitalised, moment } from "../words";
+import { useIdentity, useRoute } from "../hooks";
+import { Badge, Card, Loading, Table } from "../parts";
+import { capitalised, distance, moment } from "../words";
 import type { Props } from "./tab";
 
 const PHASES = { running: "warn", succeeded: "good", failed: "bad" } as const;
 
-const operate = (name: string, verb: string, body?: unknown) =>
-  ask<Schema["Operation"]>(`services/${name}/${verb}`, { method: "POST", body });
-
 export function Releases({ name, details }: Props) {
   const { isLocal, may } = useIdentity();
-  const row = ({ number, time_ms, digest, runs, rollback_to }: Schema["Release"]) => [
+  const row = ({ number, time_ms, digest, runs, rollback_to, note }: Schema["Release"]) => [
     <>
       {number} {runs && <Badge tone="good">runs</Badge>}{" "}
       {rollback_to && <span class="quiet">back to {rollback_to}</span>}
     </>,
-    moment(time_ms),
+    note ?? details.releases.find((it) => it.number === rollback_to)?.note ?? "–",
+    <>
+      {moment(time_ms)}
+      <small>{distance(time_ms)}</small>
+    </>,
     <code>{digest.slice(0, 12)}</code>,
     // It stays while its dialog is open, though the release may run by then.
     <span class={digest === details.releases.find((it) => it.runs)?.digest ? "spent" : ""}>
@@ -49,97 +50,14 @@ export function Releases({ name, details }: Props) {
     <>
       <Card title="Releases" action={release}>
         <Table
-          head={["Release", "Time", "Contents", ""]}
+          head={["Release", "Note", "Time", "Contents", ""]}
           keys={details.releases.map((it) => it.number)}
           rows={details.releases.map(row)}
           empty="The first release shows when the service is ready."
         />
       </Card>
-      {may("own") && <Backups name={name} />}
       {!isLocal && <Operations name={name} />}
     </>
-  );
-}
-
-/** Without a name, it lists those of all services, also of erased ones. */
-export function Backups({ name }: { name?: string }) {
-  const { isLocal } = useIdentity();
-  const backups = useRoute<Schema["Backup"][]>(isLocal ? null : "backups", 2000);
-  const [copy, setCopy] = useState("");
-  const download = useAction<undefined>();
-  const fetchFile = async ({ id, service }: Schema["Backup"]) =>
-    void save(`${service}-${id}.backup`, await (await send(`backups/${id}`, { timeoutMs: null })).blob());
-  const row = (backup: Schema["Backup"]) => {
-    const [id, target] = [`${backup.id}`, copy.trim() || `${backup.service}-copy`];
-    return [
-      `${backup.service}, ${id}`,
-      moment(backup.time_ms),
-      bytes(backup.bytes),
-      <>
-        <button
-          class="small"
-          aria-label={`Save the backup ${id}`}
-          onClick={() => download.run(() => fetchFile(backup))}
-        >
-          Save
-        </button>
-        <Change
-          look="small"
-          role="own"
-          label="Restore"
-          title={`Restore the backup ${id}`}
-          steps={[
-            "Plan a new service like the old one, which stays as it is.",
-            "Start it with the state and the program of the backup, under a new service key.",
-          ]}
-          words={["restore", id, "--name", target]}
-          act={() => operate(encodeURIComponent(target), "restore", { backup: backup.id })}
-        >
-          <Field label="Name of the new service" placeholder={target} value={copy} onValue={setCopy} />
-        </Change>
-        <Change
-          look="small"
-          role="own"
-          label="Delete"
-          title={`Delete the backup ${id}`}
-          erases={backup.service}
-          steps={["Delete the file on all servers."]}
-          words={["backups", "--remove", id]}
-          act={() => ask(`backups/${id}`, { method: "DELETE" })}
-        />
-      </>,
-    ];
-  };
-  const own = backups.value?.filter((backup) => !name || backup.service === name).reverse() ?? [];
-  if (!name && own.length === 0) return null;
-  const take = name && (
-    <Change
-      role="own"
-      label="Back up"
-      title={`Back up ${name}`}
-      steps={[
-        "The service takes a checkpoint, and answers meanwhile.",
-        "Verify the state, and store it with the program and without keys.",
-      ]}
-      words={["backup", name, `${name}.backup`]}
-      act={() => operate(name, "backup")}
-    />
-  );
-  return (
-    <Card title="Backups" action={take}>
-      <Trouble failure={backups.failure ?? download.failure} />
-      {download.isBusy && <Busy>Fetching the backup</Busy>}
-      <Table
-        head={["Backup", "Time", ">Size", ""]}
-        keys={own.map((it) => it.id)}
-        rows={own.map(row)}
-        empty={
-          isLocal
-            ? "Backups are files of yours. “Back up” shows the command."
-            : "None yet. The offer keeps the last five that you take."
-        }
-      />
-    </Card>
   );
 }
 

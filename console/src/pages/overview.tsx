@@ -1,8 +1,10 @@
 // What a service tolerates now, its promises, and its last hour.
 
+import { useState } from "preact/hooks";
+
 import type { Schema } from "../api";
 import { Chart } from "../chart";
-import { Badge, Card, Empty, Table, type Tone } from "../parts";
+import { Badge, Card, Choice, Empty, Table, type Tone } from "../parts";
 import { Picture } from "../picture";
 import { bytes, capitalised, condition, counted, HAZARDS, listed, number, sentence, span } from "../words";
 import type { Props } from "./tab";
@@ -10,6 +12,8 @@ import { standing } from "./services";
 
 /** For so long after its start, a replica is named as one that has returned. */
 const RETURNED_MS = 120_000;
+
+const RANGES_MINUTES = [2, 10, 30, 60];
 
 const PROMISES: Record<string, Tone> = { kept: "good", broken: "bad" };
 
@@ -24,8 +28,6 @@ export function Overview({ details: { service, status, hour, verbs, consumers } 
     measured ?? "–",
     <Badge tone={PROMISES[verdict] ?? "quiet"}>{verdict === "unmeasured" ? "not measured" : verdict}</Badge>,
   ];
-  const ms = (interval: Schema["Interval"]) => interval.to_ms - interval.from_ms;
-  const chart = { hour, nowMs: status.observed_ms };
   return (
     <>
       <section class={`card hero ${standing(service)[0]}`}>
@@ -39,10 +41,36 @@ export function Overview({ details: { service, status, hour, verbs, consumers } 
           empty="The description has no wishes. Add one, and it shows here beside its measurement."
         />
       </Card>
+      <Charts hour={hour} nowMs={status.observed_ms} />
+      {consumers.length > 0 && <Consumers consumers={consumers} />}
+      <Verbs verbs={verbs} />
+    </>
+  );
+}
+
+function Charts({ hour, nowMs }: { hour: Schema["Interval"][]; nowMs: number }) {
+  const [minutes, setMinutes] = useState(10);
+  const ms = (interval: Schema["Interval"]) => interval.to_ms - interval.from_ms;
+  const chart = { hour, fromMs: nowMs - 60_000 * minutes, nowMs };
+  return (
+    <>
+      <div class="title">
+        <h2>The last {minutes} minutes</h2>
+        <span class="choices range" role="radiogroup" aria-label="Range of the charts">
+          {RANGES_MINUTES.map((range) => (
+            <Choice
+              group="range"
+              label={`${range} min`}
+              isOn={range === minutes}
+              onToggle={() => setMinutes(range)}
+            />
+          ))}
+        </span>
+      </div>{" "}
       <div class="charts">
         <Chart
           {...chart}
-          title="Throughput"
+          title="Commands"
           show={(rate) => `${number(rate)}/s`}
           read={(it) => (1000 * it.commands) / ms(it)}
         />
@@ -59,8 +87,6 @@ export function Overview({ details: { service, status, hour, verbs, consumers } 
           read={(it) => it.core_us / 1000 / ms(it)}
         />
       </div>
-      {consumers.length > 0 && <Consumers consumers={consumers} />}
-      <Verbs verbs={verbs} />
     </>
   );
 }

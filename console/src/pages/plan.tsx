@@ -47,7 +47,7 @@ export function Plan({ plan, failure }: { plan: Schema["Plan"] | undefined; fail
           {counted(plan.places.length, "replica")} with {plan.protocol}
         </p>
         <p class="quiet">
-          At {[...new Set(plan.places)].join(", ")}. Each gets {cores(plan.each.millicores)} cores and{" "}
+          At {[...new Set(plan.places)].join(", ")}. Each gets {cores(plan.each.millicores)} and{" "}
           {bytes(plan.each.memory_bytes)}, for a state of up to {bytes(plan.state_bytes_max)}.
         </p>
       </div>

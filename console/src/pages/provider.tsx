@@ -6,7 +6,7 @@ import { ask, type Schema } from "../api";
 import { Change } from "../change";
 import { useRoute } from "../hooks";
 import { Badge, Choice, Field, Loading, Share, Table, Title } from "../parts";
-import { bytes, cores, number, readBytes, readNumber, sentence } from "../words";
+import { bytes, cores, exactBytes, number, readBytes, readNumber, sentence } from "../words";
 import { QUOTA, quotaCells } from "./account";
 
 const FIRST_QUOTA: Schema["Quota"] = {
@@ -86,8 +86,8 @@ function Terms({
   const [form, setForm] = useState({
     services: `${quota.services}`,
     cores: `${quota.millicores / 1000}`,
-    memory: `${quota.memory_bytes / 2 ** 20} MiB`,
-    state: `${quota.state_bytes / 2 ** 20} MiB`,
+    memory: exactBytes(quota.memory_bytes),
+    state: exactBytes(quota.state_bytes),
   });
   const act = async () => {
     if (!/^[a-z][a-z0-9-]{0,39}$/.test(name))

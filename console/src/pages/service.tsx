@@ -4,20 +4,25 @@ import type { Schema } from "../api";
 import { Progress } from "../change";
 import { useIdentity, useRoute } from "../hooks";
 import { Card, Empty, Links, Loading, Title } from "../parts";
+import { Backups } from "./backups";
 import { Call } from "./call";
-import { Data, Logs } from "./contents";
+import { Data } from "./data";
 import { ChangeService } from "./editor";
+import { Logs } from "./logs";
 import { Manage, Releases } from "./manage";
 import { Overview } from "./overview";
 import { Standing } from "./services";
+import { Timers } from "./timers";
 
 /** Each has its path, its name, the least role, and its part of the page. */
 const TABS = [
   ["", "Overview", "view", Overview],
   ["call", "Call", "view", Call],
   ["data", "Data", "own", Data],
+  ["timers", "Timers", "own", Timers],
   ["logs", "Logs", "deploy", Logs],
   ["releases", "Releases", "view", Releases],
+  ["backups", "Backups", "own", Backups],
   ["change", "Change", "deploy", ChangeService],
   ["manage", "Manage", "deploy", Manage],
 ] as const;
@@ -27,7 +32,8 @@ export function Service({ name, tab }: { name: string; tab: string }) {
   const details = useRoute<Schema["Details"]>(`services/${name}?now=true`, 1000);
   const isLedger = name === "ledger" && token.customer === "provider";
   const isUseful = (path: string) =>
-    !(path === "change" && isLocal) && !(isLedger && ["call", "data", "change"].includes(path));
+    !(path === "change" && isLocal) &&
+    !(isLedger && ["call", "data", "timers", "backups", "change"].includes(path));
   const tabs = TABS.filter(([path, , role]) => may(role) && isUseful(path));
   const Tab = tabs.find(([path]) => path === tab)?.[3] ?? Overview;
   const service = details.value?.service;

@@ -3,7 +3,6 @@
 import type { Schema } from "../api";
 import { useIdentity, useRoute } from "../hooks";
 import { Badge, Card, Command, Loading, Table, Title, type Tone } from "../parts";
-import { Backups } from "./manage";
 import { bytes, capitalised, cores } from "../words";
 
 const TONES: Record<string, Tone> = { healthy: "good", degraded: "warn", forming: "quiet", unknown: "warn" };
@@ -61,7 +60,6 @@ export function Services() {
           )
         }
       </Loading>
-      {may("own") && <Backups />}
     </>
   );
 }
