@@ -293,6 +293,9 @@ pub struct Identity {
     pub interpreters: Vec<String>,
     /// Those of them that bring packages of the provider, as a rule the SDK.
     pub with_packages: Vec<String>,
+    /// Those of them for which the offer installs the packages that a folder lists.
+    #[serde(default)]
+    pub with_index: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

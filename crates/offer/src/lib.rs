@@ -24,6 +24,7 @@ mod leadership;
 mod ledger;
 mod machine;
 mod machines;
+mod packages;
 mod patrol;
 mod peers;
 mod planning;
@@ -37,5 +38,6 @@ mod views;
 
 pub use api::listener::Security;
 pub use api::local::Console;
+pub use packages::{Index, Packages};
 pub use server::StartError;
 pub use start::{Config, Started};

@@ -15,6 +15,7 @@ use crate::files::{self, Files, internal_name};
 use crate::key::Key;
 use crate::ledger::Ledger;
 use crate::machines::Machines;
+use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::planning::{self, Unplanned, Wanted};
 use crate::redaction::Redaction;
@@ -32,6 +33,7 @@ pub(crate) struct Server {
     pub(crate) peers: Arc<Peers>,
     /// The programs of the machines with which a customer's command may begin.
     pub(crate) interpreters: Vec<String>,
+    pub(crate) packages: Packages,
     /// Asks for the next heartbeat at once, so that the leader finds a new operation.
     pub(crate) news: Notify,
     pub(crate) contact: Mutex<Contact>,

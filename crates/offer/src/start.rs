@@ -25,6 +25,7 @@ use crate::key::{self, KeyFile};
 use crate::leadership::Leadership;
 use crate::ledger::Ledger;
 use crate::machines::Machines;
+use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
 use crate::{api, machine, planning, upkeep};
@@ -49,6 +50,7 @@ pub struct Config {
     /// Where other servers reach this one. `None`: its address towards the ledger, with any port.
     pub peer_address: Option<SocketAddr>,
     pub interpreters: Vec<String>,
+    pub packages: Packages,
     /// Whether the provider needs another token.
     pub adds_token: bool,
 }
@@ -108,6 +110,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
         ledger: Ledger::connect(descriptor, key.clone()).map_err(Failure::of)?,
         peers: Arc::new(Peers::new(key.channel(), blobs.clone())),
         interpreters: config.interpreters,
+        packages: config.packages,
         news: Notify::new(),
         machines: Machines::new(config.grace),
         planners: Arc::new(Semaphore::new(PLANNERS)),

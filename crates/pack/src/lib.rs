@@ -27,9 +27,11 @@ mod draft;
 pub mod governor;
 mod image;
 mod importable;
+pub mod installation;
 mod interpreter;
 mod jar;
 mod java;
+mod list;
 mod manifest;
 mod node;
 pub mod paced;
@@ -266,6 +268,8 @@ pub enum PackError {
     ImageArchive { name: String, why: String },
     #[error("cannot use the upload: {0}")]
     Upload(String),
+    #[error("cannot install the packages: {0}")]
+    Installation(String),
     #[error(transparent)]
     CannotConfine(#[from] CannotConfine),
     #[error(

@@ -70,11 +70,15 @@ pub(crate) fn add(sources: &mut Sources, program: &Path) -> Result<(), PackError
     let is_listed = sources.files.iter().any(covers) || words.iter().any(|word| word == ".");
     let node = if program.ends_with("node") { program } else { Path::new("node") };
     let native = sources.packages.has_extension("node").then(|| Abi::of_node(&sources.line, node)).flatten();
-    // Prebuilt addons are made for old versions of glibc.
-    let native = native.map(|abi| Abi { glibc: abi.glibc.min(17), ..abi });
+    let native = native.map(prebuilt_for);
     let folders = folders.into_iter().collect();
     sources.line.runtime = Some(Runtime::Node(Modules { folders, is_listed, native }));
     Ok(())
+}
+
+/// Prebuilt addons are made for old versions of glibc.
+pub(crate) fn prebuilt_for(node: Abi) -> Abi {
+    Abi { glibc: node.glibc.min(17), ..node }
 }
 
 /// Removes from the files what the packages have already.
@@ -209,7 +213,7 @@ fn wanted(dir: &Path, words: &[String]) -> Vec<String> {
 }
 
 /// The names of the packages in a `node_modules`.
-fn listed(modules: &Path) -> Vec<String> {
+pub(crate) fn listed(modules: &Path) -> Vec<String> {
     let names = |dir: &Path| children(dir).into_iter().flatten().filter_map(|name| name.into_string().ok());
     let packages = |name: String| match name.chars().next() {
         Some('.') => Vec::new(),

@@ -18,6 +18,11 @@ use crate::sources::{PACKAGES, Sources, loadable};
 /// The name of `site-packages` among the packages.
 pub(crate) const SITE: &str = "site";
 
+/// Its name if an offer has installed packages, which take precedence.
+pub(crate) const LENT: &str = "lent";
+
+const WHEEL_FILE_BYTES_MAX: usize = 16 << 10;
+
 /// Files of an installed package that depend on how and where it was installed.
 const VARYING: [&str; 5] = ["INSTALLER", "REQUESTED", "direct_url.json", "uv_cache.json", "uv_build.json"];
 
@@ -43,9 +48,15 @@ pub(crate) fn add(sources: &mut Sources, root: &Path, program: &Path) -> Result<
         sources.stays_installed(&what, "Create that virtual environment again");
         return Ok(());
     };
-    let mut walk =
-        Walk { sources, root, created_at: created_at(root), sites: Vec::new(), linked: 0, glibc: 0 };
-    walk.site(Path::new(SITE), &real(&site(&python))?)?;
+    let name = if sources.packages.is_empty() { SITE } else { LENT };
+    if name == LENT {
+        let line = format!("import site; site.addsitedir({})\n", expression(&Path::new(PACKAGES).join(LENT)));
+        let file = Path::new(SITE).join("~lent.pth");
+        sources.packages.replace(file.clone(), sources.base.join(PACKAGES).join(file), line);
+    }
+    let glibc = sources.line.native().map_or(0, |abi| abi.glibc);
+    let mut walk = Walk { sources, root, created_at: created_at(root), sites: Vec::new(), linked: 0, glibc };
+    walk.site(Path::new(name), &real(&site(&python))?)?;
     let glibc = walk.glibc.min(python.abi.glibc);
     let script = script(program).filter(|_| !is_interpreter(program)).map(|text| {
         let name = Path::new("bin").join(program.file_name().unwrap_or_default());
@@ -58,7 +69,7 @@ pub(crate) fn add(sources: &mut Sources, root: &Path, program: &Path) -> Result<
         let what = format!("the system's packages, which {} includes", root.display());
         sources.stays_installed(&what, "Create it without --system-site-packages");
     }
-    add_module(sources);
+    sources.imported.extend(own_module(&sources.base, &sources.line.arguments));
     sources.left_out.push(root.to_owned());
     sources.packages.finish()?;
     let native = sources.packages.has_extension("so").then_some(Abi { glibc, ..python.abi });
@@ -123,9 +134,7 @@ impl Walk<'_> {
                 lines.flat_map(|l| [l, "\n"]).collect(),
             );
         }
-        let wheel = fs::read_to_string(dir.join("WHEEL")).unwrap_or_default();
-        let needs = wheel.lines().filter_map(|line| line.strip_prefix("Tag: ")).map(glibc_of).min();
-        self.glibc = self.glibc.max(needs.unwrap_or(0));
+        self.glibc = self.glibc.max(glibc_of_wheel(dir));
     }
 
     /// A line of a `.pth` file is a comment, a statement or a path.
@@ -248,12 +257,19 @@ fn glibc_of(tag: &str) -> u32 {
     tag.rsplit('-').next().unwrap_or_default().split('.').map(of_platform).min().unwrap_or(0)
 }
 
-/// Adds the module or package that follows `-m`, if it lies beside the description.
-fn add_module(sources: &mut Sources) {
-    let module = sources.line.arguments.iter().skip_while(|word| *word != "-m").nth(1);
-    let Some(top) = module.and_then(|module| module.split('.').next()) else { return };
-    let own = loadable(&sources.base, &["py"], DEPTH_MAX).into_iter().map(PathBuf::from);
-    sources.imported.extend(own.filter(|name| name.file_stem().is_some_and(|stem| stem == top)));
+/// The same for the wheel that has installed this folder of metadata.
+pub(crate) fn glibc_of_wheel(metadata: &Path) -> u32 {
+    let wheel = smr_os::files::read(&metadata.join("WHEEL"), WHEEL_FILE_BYTES_MAX).ok().flatten();
+    let wheel = String::from_utf8_lossy(wheel.as_deref().unwrap_or_default());
+    wheel.lines().filter_map(|line| line.strip_prefix("Tag: ")).map(glibc_of).min().unwrap_or(0)
+}
+
+/// The module or package that follows `-m`, if it lies in `base`.
+pub(crate) fn own_module(base: &Path, arguments: &[String]) -> Vec<PathBuf> {
+    let module = arguments.iter().skip_while(|word| *word != "-m").nth(1);
+    let Some(top) = module.and_then(|module| module.split('.').next()) else { return Vec::new() };
+    let own = loadable(base, &["py"], DEPTH_MAX).into_iter().map(PathBuf::from);
+    own.filter(|name| name.file_stem().is_some_and(|stem| stem == top)).collect()
 }
 
 fn base(root: &Path, config: &str) -> Option<PathBuf> {

@@ -4,6 +4,7 @@
 //!   the files of the application
 //!   .smrcloud/packages/     optional: the packages that the command line has found
 //!   .smrcloud/start.json    optional: the command that runs with those packages
+//!   .smrcloud/list/         optional: the packages to install if those are incomplete or do not fit
 //! ```
 //!
 //! Only the customer's machine searches for packages. A search on the server would follow links, `.pth` files
@@ -23,23 +24,30 @@ use smr_text::words::{alternatives, quoted};
 
 use crate::archive::{Archive, BYTES_MAX, Entry, Origin, real, way_up};
 use crate::command::{below, find};
-use crate::manifest::{CommandLine, Runtime};
+use crate::list::{Installer, List};
+use crate::manifest::{CommandLine, Runtime, Venv};
 use crate::rootfs::tree::Tree;
 use crate::sources::{OWN_DIR, PACKAGES, Sources};
 use crate::spool::Spool;
 use crate::{Draft, PackError, Packer, image, python};
 
-const START_FILE: &str = ".smrcloud/start.json";
+pub(crate) const LIST_DIR: &str = ".smrcloud/list";
+pub(crate) const START_FILE: &str = ".smrcloud/start.json";
 const START_BYTES_MAX: usize = 1 << 20;
 const CLASS_PATH: &str = "CLASSPATH";
 
 /// What the search for packages has changed about a command.
-#[derive(Serialize, Deserialize)]
-struct Start {
-    program: String,
-    arguments: Vec<String>,
-    class_path: Option<String>,
-    runtime: Option<Runtime>,
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Start {
+    pub(crate) program: String,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) class_path: Option<String>,
+    pub(crate) runtime: Option<Runtime>,
+    /// That of the customer's machine. The binary interface of Node.js does not name it.
+    pub(crate) architecture: Option<String>,
+    /// Whether the server has installed the packages.
+    #[serde(default)]
+    pub(crate) is_installed: bool,
 }
 
 /// The file to upload for an application in `base`, and a sentence for each part of its code that the file
@@ -61,17 +69,37 @@ pub async fn export(
         Application::Command(commands) => commands,
     };
     let packer = Packer { base, home, variable: &|name| std::env::var(name).ok(), is_confined: false };
-    let draft = match packer.command(commands, 0, std::env::var_os("PATH").as_deref()) {
+    let mut draft = match packer.command(commands, 0, std::env::var_os("PATH").as_deref()) {
         Err(PackError::NotInstalled(_)) => packer.command(commands, 0, None)?,
         draft => draft?,
     };
     let start = Start::of(draft.manifest.line().expect("it is a command"));
+    let list = list_for(&start, &mut draft, &real(base)?)?.files();
+    let list = list.into_entries().map(|(name, entry)| (Path::new(LIST_DIR).join(name), entry));
     let own = [(START_FILE.into(), Entry::Text(serde_json::to_string(&start).expect("plain data")))];
     let packages = draft.packages.into_entries().map(|(name, entry)| (Path::new(PACKAGES).join(name), entry));
-    let archive = Archive::of(draft.files.into_entries().chain(packages).chain(own));
+    let archive = Archive::of(draft.files.into_entries().chain(packages).chain(list).chain(own));
     let written =
         tempfile::tempfile().and_then(|file| archive.write(io::BufWriter::new(&file)).map(|_| file));
     Ok(Some((written.map_err(|error| FileError::io(&std::env::temp_dir(), error))?, draft.warnings)))
+}
+
+/// The packages that a server may install. With such a list, the draft needs none of this machine.
+fn list_for(start: &Start, draft: &mut Draft, base: &Path) -> Result<List, PackError> {
+    // The script of a virtual environment is among its packages.
+    let is_script = matches!(start.runtime, Some(Runtime::Python(Venv { script: Some(_), .. })));
+    let installer = Installer::of(Path::new(&start.program)).filter(|_| !is_script);
+    let list = installer.map_or(Ok(None), |installer| List::read(installer, base));
+    let list = list.inspect_err(|error| draft.warnings.push(format!("the offer {error}")));
+    let Ok(Some(list)) = list else { return Ok(List::default()) };
+    if start.runtime.is_none() {
+        draft.warnings.clear();
+        for name in python::own_module(base, &start.arguments) {
+            draft.files.add(&name, &real(&base.join(&name))?, Origin::Imported)?;
+        }
+        draft.files.finish()?;
+    }
+    Ok(list)
 }
 
 /// Unpacks a folder into the empty directory `dir`. Links lead only to files of the folder; others are left
@@ -109,20 +137,16 @@ pub fn unpack(archive: impl Read, dir: &Path) -> Result<(), PackError> {
 }
 
 /// The confined pack of a folder that was [unpacked](unpack) into `base`. It has no other file, but
-/// for the packages of an offered virtual environment if the folder was not uploaded by the command line.
+/// for the packages of an offered virtual environment unless the command line has chosen the packages.
 ///
 /// # Errors
 /// The upload lacks a file, or names an interpreter that is not offered.
 pub fn draft(base: &Path, commands: &Commands, interpreters: &[String]) -> Result<Draft, PackError> {
     let base = real(base)?;
-    let start = read_json(&base.join(START_FILE), START_BYTES_MAX);
-    let start: Option<Start> = start.map_err(|_| refused(format!("{START_FILE} is damaged")))?;
-    let lent = offered(&commands.builds[0][0], interpreters)
-        .filter(|_| start.is_none() && !base.join(PACKAGES).exists());
-    let start = start.unwrap_or_else(|| {
-        let (program, arguments) = commands.builds[0].split_first().expect("a command names a program");
-        Start { program: program.clone(), arguments: arguments.to_vec(), class_path: None, runtime: None }
-    });
+    let start = Start::read(&base)?;
+    let borrows = start.as_ref().map_or(!base.join(PACKAGES).exists(), |start| start.is_installed);
+    let start = start.unwrap_or_else(|| Start::described(commands));
+    let lender = start.lender(interpreters).filter(|_| borrows);
     let mut packages = Archive::default();
     if base.join(PACKAGES).is_dir() {
         packages.add(Path::new(""), &real(&base.join(PACKAGES))?, Origin::Installed)?;
@@ -137,7 +161,7 @@ pub fn draft(base: &Path, commands: &Commands, interpreters: &[String]) -> Resul
         packages,
         base,
     };
-    if let Some(python) = lent.map(Path::new).filter(|path| has_packages(path)) {
+    if let Some(python) = lender {
         python::add(&mut sources, &python::environment_of(python).unwrap_or_default(), python)?;
     }
     sources.into_draft()
@@ -154,6 +178,22 @@ pub fn name_of(interpreter: &str) -> &str {
 }
 
 impl Start {
+    /// `None` for a plain folder.
+    pub(crate) fn read(base: &Path) -> Result<Option<Start>, PackError> {
+        read_json(&base.join(START_FILE), START_BYTES_MAX)
+            .map_err(|_| refused(format!("{START_FILE} is damaged")))
+    }
+
+    pub(crate) fn described(commands: &Commands) -> Start {
+        let (program, arguments) = commands.builds[0].split_first().expect("a command names a program");
+        Start { program: program.clone(), arguments: arguments.to_vec(), ..Start::default() }
+    }
+
+    /// Its interpreter, if the provider offers that with packages.
+    pub(crate) fn lender<'a>(&self, interpreters: &'a [String]) -> Option<&'a Path> {
+        offered(&self.program, interpreters).map(Path::new).filter(|path| has_packages(path))
+    }
+
     /// The paths of the customer's machine mean nothing to a server.
     fn of(line: &CommandLine) -> Start {
         let (mut program, mut runtime) = (line.name().display().to_string(), line.runtime.clone());
@@ -161,11 +201,22 @@ impl Start {
             (program, venv.base, venv.has_system_packages) = ("python3".to_owned(), PathBuf::new(), false);
         }
         let class_path = line.env.0.get(CLASS_PATH).cloned();
-        Start { program, arguments: line.arguments.clone(), class_path, runtime }
+        Start {
+            program,
+            arguments: line.arguments.clone(),
+            class_path,
+            runtime,
+            architecture: Some(std::env::consts::ARCH.to_owned()),
+            is_installed: false,
+        }
     }
 
     /// Every path in the result is one of the folder, or that of an offered interpreter.
-    fn line(mut self, commands: &Commands, interpreters: &[String]) -> Result<CommandLine, PackError> {
+    pub(crate) fn line(
+        mut self,
+        commands: &Commands,
+        interpreters: &[String],
+    ) -> Result<CommandLine, PackError> {
         let inside = |path: &Path| {
             let path = path.to_str().and_then(|path| below(path).ok()).filter(|path| path != Path::new(""));
             path.ok_or_else(|| refused("its command names a path outside of the folder"))

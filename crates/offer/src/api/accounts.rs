@@ -6,6 +6,7 @@ use smr_offer_state::commands::{
     Account, Drain, ListAccounts, ListAudit, ListPlaces, PlaceUse, RemoveCustomer, SetCustomer,
 };
 use smr_offer_state::{AuditEntry, Reason, Terms};
+use smr_pack::installation::Installer;
 use smr_pack::upload;
 use smr_plan::PlaceName;
 
@@ -18,15 +19,16 @@ use crate::planning::definition;
 pub(super) async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Error> {
     let account = call.ask(ListAccounts { customer: Some(call.customer()) }).await?.pop();
     let customer = account.ok_or_else(|| Reason::Unauthenticated.because("the customer was removed"))?;
-    let names = |is_listed: fn(&Path) -> bool| {
+    let names = |is_listed: &dyn Fn(&Path) -> bool| {
         let listed = call.server.interpreters.iter().filter(|it| is_listed(Path::new(it)));
         listed.map(|it| upload::name_of(it).to_owned()).collect()
     };
     Ok(Json(Identity {
         trial_key: call.server.key.trial_client(&customer.name).public().to_string(),
         owner_key: Some(call.server.key.owner_client(&customer.name).public().to_string()),
-        interpreters: names(|_| true),
-        with_packages: names(upload::has_packages),
+        interpreters: names(&|_| true),
+        with_packages: names(&upload::has_packages),
+        with_index: names(&|it| Installer::of(it).and_then(|it| call.server.packages.index(it)).is_some()),
         customer: Some(customer),
         token: call.token,
     }))

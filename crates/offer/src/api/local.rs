@@ -155,6 +155,7 @@ async fn get_account(call: Call, (): ()) -> Result<Json<Identity>, Error> {
         owner_key: None,
         interpreters: Vec::new(),
         with_packages: Vec::new(),
+        with_index: Vec::new(),
     }))
 }
 

@@ -34,7 +34,10 @@ impl Controller {
         let link = |to| self.server.blobs.link_to(name, &base.join(to)).map_err(Failure::of);
         match blueprint.application {
             Application::Builtin(_) => {}
-            Application::Command(_) => upload::unpack(file, base).map_err(Failure::of)?,
+            Application::Command(ref commands) => {
+                upload::unpack(file, base).map_err(Failure::of)?;
+                self.server.packages.install(commands, on).await.map_err(smr_admin::Error::Deploy)?;
+            }
             Application::Image(_) => link(IMAGE_FILE)?,
             Application::Program(_) => link(PROGRAM_FILE)?,
         }

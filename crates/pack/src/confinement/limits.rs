@@ -136,13 +136,18 @@ pub fn processor_time(pid: u32) -> Option<Duration> {
 /// A command that executes its further arguments as the application of this process. If this process has no
 /// limits, the command gets a group of its own, which lasts as long as the returned pipe.
 pub(super) fn limited_command() -> io::Result<(Command, Option<PipeWriter>)> {
+    command_within(DEFAULT_BYTES_MIN)
+}
+
+/// The same, with this much memory for a group of its own.
+pub(super) fn command_within(memory_bytes: u64) -> io::Result<(Command, Option<PipeWriter>)> {
     let (own, mut command, mut remover) = (Group::own()?, Command::new("/bin/sh"), None);
     let mut application = own.application();
     if application.is_none() && systemd::manages(&own) {
         systemd::check()?;
         command = systemd::scope(&[
             format!("CPUQuota={}%", SHORT_CORES.0 / 10),
-            format!("MemoryMax={DEFAULT_BYTES_MIN}"),
+            format!("MemoryMax={memory_bytes}"),
             format!("TasksMax={APPLICATION_TASKS_MAX}"),
         ]);
         // systemd may expand the variables in a script.
@@ -152,7 +157,7 @@ pub(super) fn limited_command() -> io::Result<(Command, Option<PipeWriter>)> {
         let group = own.create_child()?;
         remover = Some(group.remove_later()?);
         group.enable()?;
-        Limits { memory_bytes: Some(DEFAULT_BYTES_MIN), ..Limits::default() }.set(&group, Purpose::Trial)?;
+        Limits { memory_bytes: Some(memory_bytes), ..Limits::default() }.set(&group, Purpose::Trial)?;
         application = Some(group.child(APPLICATION));
     }
     command.args(["-ec", JOIN, "sh"]).args(application.iter().flat_map(Group::dirs)).arg("--");

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
-use std::io::{self, PipeReader, Read};
+use std::io::{self, PipeReader, PipeWriter, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, lchown};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::geteuid;
 use smr_text::untrusted::one_line;
 
-use super::limits::{check_limits, limited_command};
+use super::limits::{check_limits, command_within, limited_command};
 use super::{CannotConfine, View, system_calls};
 
 /// The user and group without rights.
@@ -56,6 +56,8 @@ done; shift; exec "$@""#;
 pub struct Sandbox {
     view: View,
     words: Vec<OsString>,
+    /// The size of `/tmp`.
+    temporary_bytes: u64,
     pub(crate) dir: PathBuf,
     pub(crate) env: BTreeMap<String, String>,
 }
@@ -63,7 +65,13 @@ pub struct Sandbox {
 impl Sandbox {
     pub(crate) fn new(view: View, words: impl IntoIterator<Item = impl Into<OsString>>) -> Sandbox {
         let env = VARIABLES.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        Sandbox { view, words: words.into_iter().map(Into::into).collect(), dir: "/".into(), env }
+        Sandbox {
+            view,
+            words: words.into_iter().map(Into::into).collect(),
+            temporary_bytes: TEMPORARY_BYTES,
+            dir: "/".into(),
+            env,
+        }
     }
 
     /// Runs the application for the host that has started this process. It ends with the calling thread.
@@ -88,6 +96,19 @@ impl Sandbox {
         self.answer_under(command).map_err(CannotConfine::Sandbox)
     }
 
+    /// Starts a command that may write `temporary_bytes` of files, and use as much memory again. Its outputs
+    /// are pipes. It is killed when the result is dropped, or the calling thread ends.
+    pub(crate) fn spawn(
+        self,
+        input: File,
+        temporary_bytes: u64,
+    ) -> io::Result<(tokio::process::Child, Option<PipeWriter>)> {
+        let (mut command, group) = command_within(2 * temporary_bytes)?;
+        let _inherited = Sandbox { temporary_bytes, ..self }.append_to(&mut command)?;
+        command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
+        Ok((tokio::process::Command::from(command).kill_on_drop(true).spawn()?, group))
+    }
+
     /// `command` executes its further arguments.
     fn answer_under(self, mut command: Command) -> Result<String, String> {
         let mut text = String::new();
@@ -102,13 +123,22 @@ impl Sandbox {
     }
 
     fn run(
-        mut self,
+        self,
         mut command: Command,
         read: impl FnOnce(PipeReader) -> io::Result<()>,
     ) -> io::Result<ExitStatus> {
+        let inherited = self.append_to(&mut command)?;
+        let (reader, writer) = io::pipe()?;
+        let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+        drop((command, inherited));
+        read(reader).and(child.wait())
+    }
+
+    /// Returns the files that have to stay open until the command has started.
+    fn append_to(mut self, command: &mut Command) -> io::Result<[File; 2]> {
         let mut bwrap = installed("bwrap")?;
         if geteuid().is_root() {
-            self.leave_root(&mut command, &mut bwrap)?;
+            self.leave_root(command, &mut bwrap)?;
         }
         command.arg(bwrap);
         // Other users can read a command line, and `bwrap` itself would obey a variable like `LD_PRELOAD`.
@@ -117,12 +147,9 @@ impl Sandbox {
         for (flag, file) in [("--args", &options), ("--seccomp", &filter)] {
             command.arg(flag).arg(file.as_raw_fd().to_string());
         }
-        let (reader, writer) = io::pipe()?;
         // `PATH` may name the current directory, which has the files of the application.
-        command.arg("--").args(&self.words).current_dir("/").stdout(writer.try_clone()?).stderr(writer);
-        let mut child = command.spawn()?;
-        drop((command, options, filter));
-        read(reader).and(child.wait())
+        command.arg("--").args(&self.words).current_dir("/");
+        Ok([options, filter])
     }
 
     /// Adds the words that change to [`USER`], and moves files to where that user finds them. Installed
@@ -147,7 +174,8 @@ impl Sandbox {
         let own = format!(
             "--unshare-all --unshare-user --disable-userns --uid {USER} --gid {USER} --cap-drop ALL \
              --hostname smrcloud --die-with-parent --new-session --clearenv --proc /proc --dev /dev \
-             --size {TEMPORARY_BYTES} --tmpfs /tmp --size {TEMPORARY_BYTES} --tmpfs /dev/shm"
+             --size {} --tmpfs /tmp --size {TEMPORARY_BYTES} --tmpfs /dev/shm",
+            self.temporary_bytes
         );
         let (root, others): (Vec<_>, Vec<_>) = self.view.0.iter().partition(|(at, _)| at.parent().is_none());
         let mut words: Vec<&OsStr> = root.into_iter().flat_map(mount).collect();

@@ -15,6 +15,7 @@ use serde::Serialize;
 use smr_plan::ServiceName;
 use smr_text::layout::fitted;
 
+pub(super) use self::project::shipped_sdks;
 use super::plan::Plan;
 use crate::output::{self, Output, Trouble};
 use crate::services;

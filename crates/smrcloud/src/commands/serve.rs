@@ -8,12 +8,14 @@ use std::time::Duration;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
-use smr_offer::{Config, Security, Started};
+use smr_offer::{Config, Index, Packages, Security, Started};
 use smr_plan::Place;
 use smr_plan::description::parse_places;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 
+use super::init::shipped_sdks;
 use crate::arguments::{duration, own_name};
+use crate::offer::{system_roots, tls};
 use crate::output::{Output, Trouble};
 use crate::stop::Stop;
 use crate::{input, services};
@@ -24,6 +26,7 @@ const PLACES_BYTES_MAX: usize = 64 << 10;
 /// A shorter one could pass between two looks at the replicas of a machine.
 const GRACE: Quantity =
     Quantity { kind: Kind::Duration, bare: None, range: 30 * SECOND_MS..=365 * DAY_MS, example: "10m" };
+const URL_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Args)]
 pub(crate) struct Serve {
@@ -60,6 +63,13 @@ pub(crate) struct Serve {
     /// `python3` in a virtual environment also offers its packages, to folders that bring none.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "python3,node,java")]
     interpreters: Vec<String>,
+    /// Install the Python packages that a folder lists from this index. A file with the URL keeps a password
+    /// out of the list of processes.
+    #[arg(long, value_name = "URL|FILE")]
+    python_index: Option<String>,
+    /// The same for the packages of Node.js.
+    #[arg(long, value_name = "URL|FILE")]
+    npm_registry: Option<String>,
     /// Print another token of the provider, if all are lost or expired.
     #[arg(long)]
     new_token: bool,
@@ -90,6 +100,17 @@ impl Serve {
             join: self.join,
             peer_address: self.peer_address,
             interpreters: self.interpreters,
+            packages: Packages {
+                python_index: self
+                    .python_index
+                    .map(|it| index(&it).ok_or_else(|| no_url("--python-index")))
+                    .transpose()?,
+                npm_registry: self
+                    .npm_registry
+                    .map(|it| index(&it).ok_or_else(|| no_url("--npm-registry")))
+                    .transpose()?,
+                python_sdk: shipped_sdks()?.join("python"),
+            },
             adds_token: self.new_token,
             security,
             dir,
@@ -112,6 +133,18 @@ impl Serve {
 fn places(file: &std::path::Path) -> Result<Vec<Place>, Trouble> {
     let text = input::text(file, PLACES_BYTES_MAX).map_err(Trouble::new)?;
     parse_places(&text, &file.display().to_string()).map_err(Trouble::in_file)
+}
+
+fn index(url_or_file: &str) -> Option<Index> {
+    let in_file = input::unicode_text(url_or_file.as_ref(), URL_BYTES_MAX);
+    Index::new(in_file.as_deref().unwrap_or(url_or_file), tls(&system_roots()))
+}
+
+/// It does not quote the value, which may have a password.
+fn no_url(flag: &str) -> Trouble {
+    Trouble::new(format!(
+        "{flag} needs a URL that begins with https:// or http://, or a readable file with one"
+    ))
 }
 
 fn words(Serving { url, token }: &Serving<'_>) -> String {

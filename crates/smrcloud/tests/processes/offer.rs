@@ -4,6 +4,7 @@ mod backups;
 mod customers;
 mod greedy;
 mod owners;
+mod packages;
 mod requests;
 mod routes;
 mod scale;

@@ -113,9 +113,10 @@ impl At<'_> {
                     .or_else(|| calibrated(argument, &submission))
                 {
                     // The server fuzzes the program only after it has reserved the cores.
-                    None if millicores.is_none() && lacks_cost(&submission.description) => {
-                        cost::or_warning(cost::fuzzed(&program, argument, COST_TIME), self.output)
-                    }
+                    None if millicores.is_none() && lacks_cost(&submission.description) => cost::or_warning(
+                        cost::fuzzed(&program, argument, COST_TIME).map_err(|why| briefly(&why)),
+                        self.output,
+                    ),
                     known => known,
                 }
             }
@@ -196,6 +197,12 @@ fn measurable(argument: &Path, submission: &Submission) -> Option<Blueprint> {
     blueprint.is_confined = false;
     blueprint.application = application.filter(cost::is_measurable)?;
     Some(blueprint)
+}
+
+/// This machine may lack packages that the offer installs. The offer reports any other failure in full.
+fn briefly(why: &Trouble) -> Trouble {
+    let cause = why.what().lines().next().unwrap_or_default().to_owned();
+    Trouble::new(format!("{cause}. The offer does without that; --cores skips the measurement"))
 }
 
 fn calibrated(file: &Path, submission: &Submission) -> Option<ProgramCost> {

@@ -119,13 +119,17 @@ fn own_name_in(dir: &Path) -> String {
     }
 }
 
+/// The folder with the SDK of each language.
+pub(crate) fn shipped_sdks() -> Result<PathBuf, Trouble> {
+    let program = std::env::current_exe().map_err(Trouble::new)?;
+    Ok(program.ancestors().nth(2).unwrap_or(Path::new("/")).join("share/smrcloud"))
+}
+
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
 /// The files of the SDK. A build in a checkout has none, and names the command that makes them.
 fn sdk(language: Language) -> Result<(Files, Option<String>), Trouble> {
-    let program = std::env::current_exe().map_err(Trouble::new)?;
-    let prefix = program.ancestors().nth(2).unwrap_or(Path::new("/"));
-    let copy = prefix.join("share/smrcloud").join(language.word());
+    let copy = shipped_sdks()?.join(language.word());
     if copy.is_dir() {
         let files = read_all(&copy, Path::new(SDK));
         return Ok((
