@@ -14,6 +14,7 @@ mod network;
 pub(crate) mod places;
 pub mod process;
 pub(crate) mod rehearsal;
+mod reservations;
 mod site;
 pub(crate) mod spawn;
 pub(crate) mod ssh;
@@ -47,6 +48,7 @@ use crate::provider::machine::{Reply, Request};
 pub use away::{Away, Left, Spot};
 pub(crate) use network::{any, reachable};
 pub use places::{AdministratorKeys, Places, Transferred};
+pub use reservations::Tenancy;
 pub use site::{AfterReboot, Remains};
 pub use visit::Visit;
 

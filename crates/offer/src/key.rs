@@ -15,7 +15,7 @@ use smr_os::files::{self, FileError, Secrecy};
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;
 
-pub(crate) const FILE: &str = "offer.key";
+pub(crate) const FILE: &str = smr_cloud::service::OFFER_KEY_FILE;
 
 const FILE_BYTES_MAX: usize = 64 << 10;
 

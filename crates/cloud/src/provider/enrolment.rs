@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::kubernetes::own_host;
 use super::site::{NewAgent, Remains, Site};
-use super::{ProviderError, Spot};
+use super::{ProviderError, Spot, Tenancy};
 use crate::provider::agent::{AgentError, Client, Token};
 
 /// The ports that are tried at a place that names none. Well-known services use lower ones, and systems
@@ -38,34 +38,40 @@ pub(super) async fn begin(
     spot: &Spot,
     administrator: &ChannelKey,
     first: PublicKey,
+    tenancy: Tenancy,
 ) -> Result<(Client, u16), ProviderError> {
     let site = Site::of(&spot.place).await?;
     let (known, began) = (spot.port.and_then(|port| port.checked_sub(1)), Instant::now());
-    // The processes of a predecessor may need a moment to close their sockets.
-    let again = std::iter::from_fn(|| known.filter(|_| began.elapsed() < PORT_TIMEOUT));
-    for port in again.chain(ports(&spot.place, spot.replica)) {
+    let mut untried = Vec::from_iter(ports(&spot.place, spot.replica));
+    loop {
         let token = Token::random()?;
-        let agent = NewAgent {
+        let mut agent = NewAgent {
             service: spot.service.clone(),
             replica: spot.replica,
             is_interim: spot.is_interim,
             first,
             administrator: administrator.public(),
-            port,
+            port: 0,
             token: Some(token.clone()),
         };
+        // The processes of a predecessor may need a moment to close their sockets.
+        let (known, reserved) =
+            (known.filter(|_| began.elapsed() < PORT_TIMEOUT), site.reservations().await?);
+        let port =
+            [known.as_slice(), &untried].iter().find_map(|ports| reserved.choose(ports, &agent, tenancy));
+        agent.port = port.ok_or_else(|| ProviderError::NoPorts { place: spot.place.name.clone() })?;
+        untried.retain(|other| *other != agent.port || port == known);
         if site.start(&agent).await? {
             let address = address(&spot.place, &agent);
             return match patiently(&site, || Client::enrol(&address, &token, administrator)).await {
                 Ok(client) => {
                     site.enrolled(&agent).await;
-                    Ok((client, port))
+                    Ok((client, agent.port))
                 }
                 Err(error) => Err(given_up(spot, &site, &agent, error).await),
             };
         }
     }
-    Err(ProviderError::NoPorts { place: spot.place.name.clone() })
 }
 
 fn address(place: &Place, agent: &NewAgent) -> String {

@@ -13,14 +13,14 @@ use smr_pack::digest_in_name;
 use smr_plan::{Cores, Place, PlaceName, ServiceName};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::away::{Away, Left, Spot};
 use super::enrolment::{begin, patiently};
 use super::kubernetes::{is_supervising, own_host};
 use super::process::Processes;
 use super::site::{AfterReboot, AgentState, NewAgent, Remains, Site};
-use super::{Handle, Launch, Provider, ProviderError, Transfer, Work};
+use super::{Handle, Launch, Provider, ProviderError, Tenancy, Transfer, Work};
 use crate::provider::agent::{AgentError, Client, Start};
 use crate::provider::machine::{Location, Reply, Request, Seen};
 
@@ -32,6 +32,10 @@ pub trait AdministratorKeys: Send + Sync {
 
     /// The key that the genesis names. `None` before there is one.
     fn first(&self, service: &ServiceName) -> Option<PublicKey>;
+
+    fn tenancy(&self) -> Tenancy {
+        Tenancy::Single
+    }
 }
 
 /// All places of this user's services.
@@ -88,6 +92,9 @@ impl Link {
 /// An agent that did not answer is not looked for again within this time, because each try takes seconds.
 const SILENT_FOR: Duration = Duration::from_secs(5);
 
+/// For the question whether a mute agent runs. Its whole machine may be frozen.
+const MUTE_STATE_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl Provider for Places {
     fn start<'a>(&'a self, launch: &'a Launch) -> Work<'a, Handle> {
         match &launch.spot {
@@ -128,7 +135,11 @@ impl Provider for Places {
             self.link(away.agent).lock().await.check(away)?;
             let (program, administrator) = (own_digest()?, self.keys.current(&away.service)?);
             let client = Client::connect(&away.address(), away.agent, &administrator).await;
-            Ok(!client.map_err(|error| away.failed(error))?.runs(program).await)
+            let mut client = client.map_err(|error| away.failed(error))?;
+            // A new agent resumes its replica as an earlier release has started it.
+            let shows_metrics = self.keys.tenancy() == Tenancy::Shared
+                && matches!(client.perform(Request::Look).await, Ok(Reply::Seen(seen)) if seen.metrics.is_some());
+            Ok(shows_metrics || !client.runs(program).await)
         })
     }
 
@@ -268,7 +279,7 @@ impl Places {
     async fn begin(&self, spot: &Spot, administrator: &ChannelKey) -> Result<(Client, u16), ProviderError> {
         let current = administrator.public();
         let first = self.keys.first(&spot.service).unwrap_or(current);
-        let (mut client, port) = begin(spot, administrator, first).await?;
+        let (mut client, port) = begin(spot, administrator, first, self.keys.tenancy()).await?;
         // Later starts of the agent name the first key.
         if first != current {
             client.obey(&[current]).await.map_err(|error| spot.away().failed(error))?;
@@ -314,7 +325,7 @@ impl Places {
             local: launch.local.clone(),
             right: launch.right,
             // A cluster asks at the same port whether the replica is ready.
-            has_metrics: has_metrics() || spot.place.cluster().is_some(),
+            has_metrics: launch.metrics != Some(MonitoringAddress::Off) || spot.place.cluster().is_some(),
         });
         let process = started.await.map_err(at)?;
         *self.link(away.agent).lock().await = Link { client: Some(client), silence: None };
@@ -377,7 +388,7 @@ impl Places {
             AgentState::Lost => return Err(ProviderError::DataLost { place }),
             // A machine that has just started refuses connections. One that says nothing is cut off.
             AgentState::Runs if !silence.is_timeout() => patiently(&site, connect).await,
-            _ => Err(silence),
+            _ => return Err(away.failed(silence)),
         };
         connected.map_err(|error| match error {
             error if error.is_other_agent() => ProviderError::DataLost { place },
@@ -434,7 +445,7 @@ impl Places {
                 link.silence = Some(Silence {
                     since: Instant::now(),
                     seen: seen.clone(),
-                    is_cut_off: error.is_timeout(),
+                    is_cut_off: error.is_timeout() && seen.location != Location::Ended,
                 });
                 Ok(Reply::Seen(seen))
             }
@@ -481,14 +492,17 @@ fn seen_from_here(away: &Away, reply: Reply) -> Reply {
 
 /// What is known of a replica whose agent does not answer.
 async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
-    // A cluster answers also for a node that does not.
-    let is_silent = error.is_timeout() && away.place.cluster().is_none();
-    let site = if is_silent { None } else { Site::of(&away.as_it_runs().place).await.ok() };
-    let (state, obstacle) = match site {
-        // A new agent answers there, because the directory of the old one is gone.
-        _ if error.is_other_agent() => (AgentState::Lost, None),
-        Some(site) => site.state(agent).await,
-        None => (AgentState::Unknown, None),
+    let ask = async { Some(Site::of(&away.as_it_runs().place).await.ok()?.state(agent).await) };
+    let answer = match error {
+        // A cluster answers also for a node that does not.
+        _ if !error.is_timeout() || away.place.cluster().is_some() => ask.await,
+        AgentError::Mute => timeout(MUTE_STATE_TIMEOUT, ask).await.ok().flatten(),
+        _ => None,
+    };
+    let (state, obstacle) = match answer {
+        // It runs with a new key, so its directory was lost. Otherwise the other agent has only taken its port.
+        Some((AgentState::Runs, _)) if error.is_other_agent() => (AgentState::Lost, None),
+        answer => answer.unwrap_or((AgentState::Unknown, None)),
     };
     let has_ended = matches!(state, AgentState::Ended | AgentState::Lost);
     Seen {

@@ -10,6 +10,7 @@ use super::ProviderError;
 use super::docker::Containers;
 use super::enrolment::BEGIN_TIMEOUT;
 use super::kubernetes::Pods;
+use super::reservations::Reservations;
 use super::ssh::Machine;
 use crate::provider::agent::Token;
 
@@ -98,6 +99,14 @@ impl Site {
             Site::Machine(machine) => machine.start(agent).await,
             Site::Containers(containers) => containers.start(agent).await,
             Site::Pods(pods) => pods.start(agent).await,
+        }
+    }
+
+    /// A cluster itself keeps the node ports of a stopped replica, and no offer has containers.
+    pub(super) async fn reservations(&self) -> Result<Reservations, ProviderError> {
+        match self {
+            Site::Machine(machine) => machine.reservations().await,
+            Site::Containers(_) | Site::Pods(_) => Ok(Reservations::default()),
         }
     }
 

@@ -25,6 +25,7 @@ use tokio::time::timeout;
 
 use super::ProviderError;
 use super::places::own_digest;
+use super::reservations::{self, Reservations};
 use super::site::{AfterReboot, AgentState, NewAgent, Remains};
 use crate::provider::agent::{PORT_TAKEN, TOKEN_VARIABLE};
 
@@ -114,6 +115,11 @@ impl Machine {
             Some(code) if code == i32::from(PORT_TAKEN) => Ok(false),
             _ => Err(self.failed("start an agent", &started)),
         }
+    }
+
+    pub(super) async fn reservations(&self) -> Result<Reservations, ProviderError> {
+        let listed = self.run(&format!("cd {AGENTS} && {}", reservations::LIST)).await?;
+        Ok(Reservations::read(&String::from_utf8_lossy(&listed.stdout)))
     }
 
     pub(super) async fn state(&self, agent: &NewAgent) -> AgentState {

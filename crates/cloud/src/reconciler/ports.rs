@@ -1,8 +1,9 @@
 //! Where the replicas of this machine listen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use smr_node::monitoring::MonitoringAddress;
@@ -12,10 +13,12 @@ use tokio::time::{Instant, sleep};
 
 use super::administrator::Administrator;
 use crate::provider::enrolment::{PORT_TIMEOUT, ports};
-use crate::provider::{ProviderError, any};
+use crate::provider::{ProviderError, Tenancy, any};
 use crate::state::endpoints::{is_in_range, is_open, port_for, split};
 use crate::state::handover::Successor;
 use crate::state::record::Record;
+use crate::state::record_store::RecordStore;
+use crate::state::service::{Home, ServiceDir};
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -39,6 +42,7 @@ impl Administrator<'_> {
         let taken: BTreeSet<u16> = others
             .filter(|other| !record.replicas[other.index()].handle.is_agent())
             .filter_map(port_of)
+            .chain(reserved(self.service))
             .collect();
         let known = record.endpoint(replica).filter(|_| successor == Successor::Final);
         let known = known.and_then(|endpoint| port_for(endpoint, place));
@@ -47,13 +51,40 @@ impl Administrator<'_> {
             (Some(port), _) if becomes_free(listen(host, place, port).0, PORT_TIMEOUT).await => port,
             (_, None) => 0,
             // As under an agent, the replica has the second of three ports, and its metrics have the third.
-            (_, Some(place)) => (ports(place, replica).map(|first| first + 1))
-                .find(|port| is_free(*port) && is_free(port + 1))
-                .ok_or_else(|| ProviderError::NoPorts { place: place.name.clone() })?,
+            (_, Some(place)) => {
+                let mut free = ports(place, replica)
+                    .map(|first| first + 1)
+                    .filter(|port| is_free(*port) && is_free(port + 1));
+                let port = match self.service.tenancy() {
+                    Tenancy::Single => free.next(),
+                    Tenancy::Shared => least_recent(free),
+                };
+                port.ok_or_else(|| ProviderError::NoPorts { place: place.name.clone() })?
+            }
         };
         self.ports.insert(replica, port);
         Ok(port)
     }
+}
+
+/// The ports of the other services of an offer on this machine, which may be stopped.
+fn reserved(service: &ServiceDir) -> Vec<u16> {
+    if service.tenancy() == Tenancy::Single {
+        return Vec::new();
+    }
+    let home = Home::at(service.home().to_owned());
+    let others = home.services().into_iter().flatten().filter(|name| name != service.name());
+    let replicas = others.filter_map(|name| home.service(&name).record().ok()?).flat_map(|it| it.replicas);
+    replicas.filter_map(|replica| Some(split(&replica.public?.address)?.1)).collect()
+}
+
+/// An offer creates services side by side, and a port looks free until its replica has started.
+fn least_recent(free: impl Iterator<Item = u16>) -> Option<u16> {
+    static CHOSEN: Mutex<BTreeMap<u16, Instant>> = Mutex::new(BTreeMap::new());
+    let mut chosen = CHOSEN.lock().unwrap_or_else(PoisonError::into_inner);
+    let port = free.min_by_key(|port| chosen.get(port).copied())?;
+    chosen.insert(port, Instant::now());
+    Some(port)
 }
 
 /// Where a replica of this machine listens with this port, and the name under which others reach it.

@@ -19,7 +19,7 @@ use super::ports::{listen, metrics};
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
 use crate::provider::machine::Request;
-use crate::provider::{Handle, Launch, Remains, Spot, ssh};
+use crate::provider::{Handle, Launch, Remains, Spot, Tenancy, ssh};
 use crate::state::endpoints::{port_for, split};
 use crate::state::error::DeployError;
 use crate::state::handover::Successor;
@@ -235,7 +235,12 @@ impl Administrator<'_> {
             dir: self.service.replica(index),
             listen,
             advertised,
-            metrics: MonitoringAddress::from_env().ok().map(|asked| metrics(asked, place, port)),
+            metrics: match self.service.tenancy() {
+                Tenancy::Single => {
+                    MonitoringAddress::from_env().ok().map(|asked| metrics(asked, place, port))
+                }
+                Tenancy::Shared => Some(MonitoringAddress::Off),
+            },
             workers: share(blueprint, cores),
             command_threads: command_threads(blueprint, place, cores),
             limits: Limits { bind_builtin, ..place.map(Limits::of).unwrap_or_default() },

@@ -39,7 +39,7 @@ use smr_wire::ServiceId;
 use zeroize::Zeroizing;
 
 use crate::provider::Handle;
-use crate::provider::{AdministratorKeys, ProviderError};
+use crate::provider::{AdministratorKeys, ProviderError, Tenancy};
 use crate::state::record::Record;
 use crate::state::revision::{Behind, Revision};
 use crate::state::{mounts, privacy, programs};
@@ -105,6 +105,9 @@ impl Home {
     }
 }
 
+/// Makes a home the directory of an offer's server, also for a command that the provider types there.
+pub const OFFER_KEY_FILE: &str = "offer.key";
+
 impl AdministratorKeys for Home {
     fn current(&self, service: &ServiceName) -> Result<ChannelKey, ProviderError> {
         self.service(service)
@@ -115,6 +118,10 @@ impl AdministratorKeys for Home {
     fn first(&self, service: &ServiceName) -> Option<PublicKey> {
         self.service(service).genesis().map(|genesis| genesis.administrator)
     }
+
+    fn tenancy(&self) -> Tenancy {
+        if self.path().join(OFFER_KEY_FILE).exists() { Tenancy::Shared } else { Tenancy::Single }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,6 +131,10 @@ pub struct ServiceDir {
 }
 
 impl ServiceDir {
+    pub(crate) fn tenancy(&self) -> Tenancy {
+        Home(self.home.clone()).tenancy()
+    }
+
     pub fn name(&self) -> &ServiceName {
         &self.name
     }

@@ -9,6 +9,7 @@ mod distance;
 mod drill;
 mod offer;
 mod recovery;
+mod tenants;
 mod tutorial;
 
 use std::fs::{self, File, Permissions};

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use smr_crypto::{Digest, PublicKey};
@@ -72,8 +73,15 @@ impl Client {
         administrator: &ChannelKey,
     ) -> Result<Client, AgentError> {
         let config = client_config(Some(administrator), expect, ALPN);
-        let connected = dial(address, TIMEOUT, |stream| connect(&config, stream)).await;
-        let (stream, peer) = connected.map_err(AgentError::Unreachable)?;
+        let is_accepted = AtomicBool::new(false);
+        let greet = |stream| {
+            is_accepted.store(true, Ordering::Relaxed);
+            connect(&config, stream)
+        };
+        let (stream, peer) = dial(address, TIMEOUT, greet).await.map_err(|error| match error.kind() {
+            io::ErrorKind::TimedOut if is_accepted.load(Ordering::Relaxed) => AgentError::Mute,
+            _ => AgentError::Unreachable(error),
+        })?;
         let key = peer.key.ok_or(AgentError::Stranger)?;
         Ok(Client { stream, key })
     }
@@ -265,11 +273,13 @@ fn unexpected(answer: Answer) -> AgentError {
 impl AgentError {
     /// Whether the agent may only not listen yet.
     pub(crate) fn may_pass(&self) -> bool {
-        matches!(self, AgentError::Unreachable(_) | AgentError::Broken(_)) && !self.is_other_agent()
+        matches!(self, AgentError::Unreachable(_) | AgentError::Mute | AgentError::Broken(_))
+            && !self.is_other_agent()
     }
 
     pub(crate) fn is_timeout(&self) -> bool {
         matches!(self, AgentError::Unreachable(error) if error.kind() == io::ErrorKind::TimedOut)
+            || matches!(self, AgentError::Mute)
     }
 
     /// Whether an agent with another key answers.
@@ -282,6 +292,9 @@ impl AgentError {
 pub enum AgentError {
     #[error("cannot reach the agent: {0}")]
     Unreachable(io::Error),
+    /// The port accepts a connection. The agent may be frozen, or another program may listen there.
+    #[error("cannot reach the agent: no answer in time")]
+    Mute,
     #[error("the connection to the agent broke: {0}")]
     Broken(io::Error),
     #[error("another program answers there, which does not know the token of the agent")]

@@ -134,13 +134,14 @@ impl Agent {
             Secrecy::Public,
         )?;
         let key = ChannelKey::from_seed(&*seed_file(&options.dir.join("agent.seed"))?);
+        // This port comes first, so that only one of two new agents tries the others.
+        let listener = bind(options.port).await?;
         // The replica has run at the others before, or finds them free.
         for port in
             (options.port + 1..options.port + Place::PORTS_PER_REPLICA).filter(|_| options.token.is_some())
         {
             bind(port).await?;
         }
-        let listener = bind(options.port).await?;
         let later = files::read_json(&options.dir.join(ADMINISTRATORS_FILE), LAST_BYTES_MAX)?;
         let administrators = later.unwrap_or_else(|| vec![options.administrator]);
         let last: Option<Last> = files::read_json(&options.dir.join(LAST_FILE), LAST_BYTES_MAX)?;
