@@ -140,6 +140,24 @@ impl Follower for Terminal {
     }
 }
 
+/// Prints nothing, and cancels an operation at Ctrl-C.
+pub(crate) struct Quiet<'a> {
+    pub(crate) stop: &'a Stop,
+    pub(crate) on_progress: &'a dyn Fn(Progress),
+}
+
+impl Follower for Quiet<'_> {
+    fn say(&self, _: &str) {}
+
+    fn progress(&self, progress: Progress) {
+        (self.on_progress)(progress);
+    }
+
+    fn cancelled(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
+        Box::pin(self.stop.asked())
+    }
+}
+
 struct LogFiles {
     dir: ServiceDir,
     logs: logs::Logs,

@@ -4,17 +4,18 @@
 use std::path::Path;
 use std::time::Duration;
 
+use smr_admin::operations::apply::Apply;
+use smr_admin::operations::down::Down;
+use smr_admin::{Operation, Service};
 use smr_bench::{CommandFile, CommandReport, CommandRun};
-use smr_cloud::{
-    DeployError, DeployOptions, Home, Lifetime, Losses, Places, RecordStore, ServiceDir, deploy, health,
-    remove,
-};
+use smr_cloud::{DeployOptions, Home, Lifetime, Places, RecordStore, ServiceDir, health};
 use smr_node::{NodeStatus, program};
 use smr_plan::{Blueprint, Description};
 use smr_wire::Descriptor;
 use tempfile::TempDir;
 
-use super::{bench, down, plan};
+use super::{bench, plan};
+use crate::administration::Quiet;
 use crate::calibration_file::cores;
 use crate::output::Trouble;
 use crate::runtime::Runtime;
@@ -84,17 +85,13 @@ impl Workshop {
         if program::is_loaded() {
             options.machine.binary = program::this();
         }
-        let deployed =
-            self.runtime.block_on(deploy(&home, blueprint, &options, provider, drop, self.stop.asked()));
-        let descriptor = match deployed {
-            Ok(deployed) => deployed.descriptor,
-            // The logs that this error names do not outlast the command.
-            Err(DeployError::Failed { error, .. }) => return Err(Trouble::new(error)),
-            Err(error) => return Err(Trouble::new(error)),
-        };
-        let result = work(&ScratchService { workshop: self, provider, dir: home.service(name), descriptor });
-        let removing = remove(&home, name, provider, down::STOP_TIMEOUT, true, Losses::Refused);
-        self.runtime.block_on(removing).map_err(Trouble::new).and(result)
+        let (dir, follower) = (&home.service(name), &Quiet { stop: &self.stop, on_progress: &drop });
+        let on = &Service { home: &home, dir, provider, options: &options, customer: None, follower };
+        let deployed = self.runtime.block_on(Apply { blueprint, allows_less: false }.perform(on));
+        // The logs that the whole error names do not outlast the command.
+        let descriptor = deployed.map_err(|error| Trouble::new(error.cause()))?.descriptor;
+        let result = work(&ScratchService { workshop: self, provider, dir: dir.clone(), descriptor });
+        self.runtime.block_on(Down::ERASE.perform(on)).map_err(Trouble::new).and(result)
     }
 }
 

@@ -1,22 +1,24 @@
 //! The service of `dev`. It is an ordinary one in the user's home, so all other commands reach it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
-use smr_cloud::apply::apply;
+use smr_admin::operations::apply::Apply;
+use smr_admin::operations::down::Down;
+use smr_admin::{Follower, Operation, Unfollowed};
 use smr_cloud::logs::Logs;
 use smr_cloud::{
-    Consent, DeployOptions, Home, Lifetime, Losses, Places, Progress, Record, RecordStore, ServiceDir,
-    Supervision, remove,
+    Consent, DeployOptions, Home, Lifetime, Places, Progress, Record, RecordStore, ServiceDir, Supervision,
 };
 use smr_plan::ServiceName;
 
 use super::events::{Event, Events, for_author};
 use super::project::Project;
+use crate::administration::Quiet;
 use crate::commands::{deployment_words, down, up};
 use crate::output::Trouble;
 use crate::services;
@@ -89,18 +91,17 @@ impl Service {
     ) -> Result<Release, Trouble> {
         let options =
             up::with_variables(&options(project.dir())?, &project.blueprint, self.record().as_ref())?;
-        let (mut has_tried_state, mut has_changed, mut marked) = (false, false, Ok(()));
-        let on_progress = |progress| match progress {
-            Progress::Prepared { dir } => marked = fs::write(dir.join(MARK), ""),
-            Progress::Rehearsing => has_tried_state = true,
-            Progress::Changing => has_changed = true,
+        let (has_tried_state, has_changed, marked) = (Cell::new(false), Cell::new(false), Cell::new(Ok(())));
+        let on_progress = &|progress| match progress {
+            Progress::Prepared { dir } => marked.set(fs::write(dir.join(MARK), "")),
+            Progress::Rehearsing => has_tried_state.set(true),
+            Progress::Changing => has_changed.set(true),
             _ => {}
         };
-        let (home, blueprint) = (&self.home, &project.blueprint);
-        let deployed =
-            apply(home, blueprint, &options, &self.provider, true, on_progress, stop.asked()).await;
-        let deployed = deployed.map_err(|error| down::trouble(&error, error.help()))?;
+        let apply = Apply { blueprint: &project.blueprint, allows_less: true };
+        let deployed = apply.perform(&self.target(&options, &Quiet { stop, on_progress })).await?;
         marked
+            .into_inner()
             .map_err(|error| Trouble::new(format!("cannot write to {}: {error}", deployed.dir.display())))?;
         for text in deployed.warnings() {
             if self.warned.borrow_mut().insert(text.clone()) {
@@ -108,12 +109,12 @@ impl Service {
             }
         }
         let advice = "a migration converts the state; `smrcloud dev --fresh` starts with an empty one";
-        let advice = has_tried_state.then(|| advice.to_owned());
+        let advice = has_tried_state.get().then(|| advice.to_owned());
         let shortfalls = deployed.shortfalls();
         Ok(match deployed.unchanged {
             Some(why) => Release::Refused(down::trouble(why, advice)),
             None if !shortfalls.is_empty() => Release::Refused(Trouble::new(shortfalls.join("\n"))),
-            None if deployed.started == 0 && !has_changed => Release::Same,
+            None if deployed.started == 0 && !has_changed.get() => Release::Same,
             None => Release::Done,
         })
     }
@@ -156,20 +157,27 @@ impl Service {
     }
 
     pub(super) async fn stop(&self) -> Result<(), Trouble> {
-        self.remove(false).await
+        self.take_down(Down::STOP).await
     }
 
     pub(super) async fn erase(&self) -> Result<(), Trouble> {
-        self.remove(true).await
+        self.take_down(Down::ERASE).await
     }
 
-    async fn remove(&self, erases: bool) -> Result<(), Trouble> {
-        if !self.dir.path().exists() {
-            return Ok(());
+    async fn take_down(&self, down: Down) -> Result<(), Trouble> {
+        if self.dir.path().exists() {
+            down.perform(&self.target(&options(Path::new("."))?, &Unfollowed)).await?;
         }
-        let removed =
-            remove(&self.home, self.name(), &self.provider, down::STOP_TIMEOUT, erases, Losses::Refused);
-        removed.await.map(drop).map_err(|error| down::trouble(&error, error.help()))
+        Ok(())
+    }
+
+    fn target<'a>(
+        &'a self,
+        options: &'a DeployOptions,
+        follower: &'a dyn Follower,
+    ) -> smr_admin::Service<'a> {
+        let Service { home, dir, provider, .. } = self;
+        smr_admin::Service { home, dir, provider, options, customer: None, follower }
     }
 
     fn record(&self) -> Option<Record> {
