@@ -14,6 +14,7 @@ pub mod restore;
 pub mod rollback;
 pub mod status;
 mod timers;
+pub mod upgrade;
 mod wish;
 pub mod withdraw;
 
@@ -32,6 +33,7 @@ pub fn list(all: &mut impl List) {
     all.request::<rejuvenation::Rejuvenation>();
     all.request::<withdraw::Withdraw>();
     all.request::<admit::Admit>();
+    all.request::<upgrade::Upgrade>();
     all.command::<replace::Replace>(CHANGE);
     all.command::<refresh::Refresh>(CHANGE);
     all.command::<brake::Pause>(RECOVER);

@@ -2,9 +2,11 @@
 
 mod access;
 mod acting;
+mod fleet;
 mod last_backup;
 mod leading;
 mod places;
+mod pricing;
 mod queries;
 mod submit;
 mod sweeping;
@@ -12,13 +14,18 @@ mod sweeping;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub use access::{AddToken, Authenticate, Found, RemoveCustomer, RevokeToken, SetCustomer};
+pub use access::{
+    AddLimitedToken, AddToken, Authenticate, AuthenticateLimited, Found, RemoveCustomer, RevokeToken,
+    SetCustomer,
+};
 pub use acting::{Acting, Action, Note, NoteOrder, Recall, Repeatable};
+pub use fleet::{FleetPage, FleetService, ListFleet, UnderWay};
 pub use last_backup::KeepBackup;
 pub use leading::{
     Advance, Duty, Fenced, Finish, Heartbeat, LEASE_MS, Report, Resign, Standing, Store, Write,
 };
 pub use places::{Drain, ListPlaces, PlaceUse, SetCondition, SetPlaces, are_moves_held};
+pub use pricing::{GetPrices, SetPrices};
 pub use queries::{
     Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
     ListServices, ListTokens, ListUsage, Load, Summary,
@@ -62,12 +69,16 @@ macro_rules! commands {
 commands! {
     Found: Found,
     Authenticate: Authenticate,
+    AuthenticateLimited: AuthenticateLimited,
     Recall: Recall,
     Note: Acting<Note>,
     NoteOrder: Acting<NoteOrder>,
     SetCustomer: Acting<SetCustomer>,
+    SetPrices: Acting<SetPrices>,
+    GetPrices: GetPrices,
     RemoveCustomer: Acting<RemoveCustomer>,
     AddToken: Acting<AddToken>,
+    AddLimitedToken: Acting<AddLimitedToken>,
     RevokeToken: Acting<RevokeToken>,
     SetPlaces: Acting<SetPlaces>,
     Drain: Acting<Drain>,
@@ -97,6 +108,7 @@ commands! {
     ListBackups: ListBackups,
     ListErased: ListErased,
     ListLeftovers: ListLeftovers,
+    ListFleet: ListFleet,
     ListOperations: ListOperations,
     ListPlaces: ListPlaces,
     ListServices: ListServices,

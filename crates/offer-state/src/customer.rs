@@ -1,6 +1,6 @@
 //! A customer, its tokens, and all that it keeps besides services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -74,6 +74,16 @@ pub struct Token {
     pub customer: Name,
     pub role: Role,
     pub expires_ms: u64,
+    /// The only services that it reaches. Without them, it reaches all of its customer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub services: Option<BTreeSet<Name>>,
+}
+
+impl Token {
+    #[must_use]
+    pub fn reaches(&self, service: &Name) -> bool {
+        self.services.as_ref().is_none_or(|services| services.contains(service))
+    }
 }
 
 /// On whose behalf a command acts.

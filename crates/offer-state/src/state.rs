@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::customer::{Customer, Quota, Token};
 use crate::leftovers::Leftovers;
+use crate::prices::Prices;
 use crate::refusal::{Reason, Refusal};
 use crate::room::{Footprint, Place, Room};
 use crate::service::Service;
@@ -19,6 +20,8 @@ pub struct Ledger {
     /// Services, operations, tokens, backups and audit entries share one sequence.
     last_id: u64,
     pub(crate) customers: BTreeMap<Name, Customer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) prices: Option<Prices>,
     /// By the SHA-256 of the secret.
     pub(crate) tokens: BTreeMap<Sha256, Token>,
     pub(crate) places: BTreeMap<String, Place>,
@@ -99,8 +102,10 @@ impl Ledger {
         if let Some(service) = self.services.get_mut(&id).filter(|service| service.stored.is_some())
             && let Some(customer) = self.customers.get_mut(&service.customer)
         {
-            let room = service.reserved().total();
-            service.meter.reserve(room, self.now_ms, customer.usage.entry(service.name.clone()).or_default());
+            let (reserved, days) =
+                (service.reserved(), customer.usage.entry(service.name.clone()).or_default());
+            let monthly_micros = self.prices.as_ref().map(|prices| prices.monthly_micros(&reserved));
+            service.meter.reserve(reserved.total(), monthly_micros, self.now_ms, days);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The rules of the ledger, through its encoded commands.
 
 mod backups;
+mod provider;
 
 use crate::commands::*;
 use crate::*;
@@ -50,7 +51,14 @@ fn token(customer: &str, role: Role, number: u8) -> AddToken {
 }
 
 fn caller(customer: &str, role: Role) -> Caller {
-    Caller::Token(Token { id: 0, name: name("t"), customer: name(customer), role, expires_ms: 0 })
+    Caller::Token(Token {
+        id: 0,
+        name: name("t"),
+        customer: name(customer),
+        role,
+        expires_ms: 0,
+        services: None,
+    })
 }
 
 fn terms(millicores: u64) -> Terms {

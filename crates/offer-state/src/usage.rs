@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::hour::{Hour, Interval};
+use crate::prices::share;
 use crate::room::Room;
 
 pub const DAY_MS: u64 = 86_400_000;
@@ -23,6 +24,9 @@ pub struct Usage {
     /// The largest that was seen.
     pub state_bytes: u64,
     pub commands: u64,
+    /// In millionths of the currency. `None` while the offer has no prices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price_micros: Option<u64>,
 }
 
 /// The counters of a service at one moment.
@@ -71,13 +75,14 @@ impl Usage {
             reserved_memory_mib_ms: self.reserved_memory_mib_ms.saturating_add(other.reserved_memory_mib_ms),
             state_bytes: self.state_bytes.saturating_add(other.state_bytes),
             commands: self.commands.saturating_add(other.commands),
+            price_micros: self.price_micros.into_iter().chain(other.price_micros).reduce(u64::saturating_add),
         }
     }
 }
 
 impl Meter {
-    /// Counts the `room` that was reserved since the last call.
-    pub(crate) fn reserve(&mut self, room: Room, now_ms: u64, days: &mut Days) {
+    /// Counts the `room` that was reserved since the last call, and its price.
+    pub(crate) fn reserve(&mut self, room: Room, monthly_micros: Option<u64>, now_ms: u64, days: &mut Days) {
         let mut from_ms = self.reserved_until_ms.replace(now_ms).unwrap_or(now_ms);
         while from_ms < now_ms {
             let day = from_ms / DAY_MS;
@@ -85,6 +90,7 @@ impl Meter {
             let reserved = Usage {
                 reserved_core_us: room.millicores.saturating_mul(ms),
                 reserved_memory_mib_ms: (room.memory_bytes >> 20).saturating_mul(ms),
+                price_micros: monthly_micros.map(|monthly| share(monthly, from_ms..from_ms + ms)),
                 ..Usage::default()
             };
             add(days, day, reserved);
@@ -141,7 +147,9 @@ mod tests {
     fn a_reservation_over_midnight_counts_for_both_days() {
         let (mut meter, mut days) = (Meter::default(), Days::new());
         let room = Room { replicas: 3, millicores: 1500, memory_bytes: 3 << 20 };
-        [DAY_MS - 1000, DAY_MS + 2000].into_iter().for_each(|now_ms| meter.reserve(room, now_ms, &mut days));
+        [DAY_MS - 1000, DAY_MS + 2000]
+            .into_iter()
+            .for_each(|now_ms| meter.reserve(room, None, now_ms, &mut days));
         let counted = days.values().map(|day| (day.reserved_core_us, day.reserved_memory_mib_ms));
         assert_eq!(Vec::from_iter(counted), [(1_500_000, 3000), (3_000_000, 6000)]);
     }

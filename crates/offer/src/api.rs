@@ -4,12 +4,15 @@
 mod accounts;
 mod backend;
 mod call;
+mod fleet;
 mod input;
 pub(crate) mod listener;
 pub(crate) mod local;
 mod openapi;
 mod operations;
 mod pages;
+mod prices;
+mod reach;
 mod replicas;
 mod reply;
 mod requests;
@@ -99,6 +102,14 @@ fn all_routes() -> Vec<Route<Server>> {
             "The usage of each service and customer; the provider sees all"
         "GET /v1/usage.csv" View usage::get_usage_csv
             "The same as CSV; a row without a service is the sum of its customer"
+        "GET /v1/prices" View prices::get_prices
+            "The prices of cores, memory and state, if the offer has any"
+        "PUT /v1/prices" Provider prices::set_prices
+            "Sets the prices from now on"
+        "GET /v1/fleet" View fleet::get_fleet
+            "The places, the services of all customers, and the alerts; only for the customer `provider`"
+        "POST /v1/customers/{customer}/upgrade" Provider fleet::upgrade_for_customer
+            "Gives a service of a customer the smrcloud of the leading server"
         "GET /v1/customers" Provider accounts::list_customers
             "All customers, with their quotas"
         "PUT /v1/customers/{customer}" Provider accounts::set_customer

@@ -175,7 +175,10 @@ impl Controller {
         let is_gone = !self.dir.path().exists()
             && (!service.is_created || matches!(open.work.effect(), Work::Remove { .. }));
         self.report().await;
-        if matches!(open.work.effect(), Work::Apply { .. } | Work::Restore(_) | Work::Start) {
+        if matches!(
+            open.work.effect(),
+            Work::Apply { .. } | Work::Restore(_) | Work::Start | Work::Rollback(_) | Work::Request { .. }
+        ) {
             self.spread_programs().await?;
         }
         info!(%customer, %name, operation = open.operation, has_failed = outcome.error.is_some(), "an operation ends");

@@ -16,6 +16,9 @@ pub const MEMORY_BYTES: std::ops::RangeInclusive<u64> = 128 << 20..=1 << 44;
 /// Ten years.
 pub const VALID_SECONDS: std::ops::RangeInclusive<u64> = 1..=315_360_000;
 
+/// A page of the audit log has to fit into one reply, with all their names.
+pub const TOKEN_SERVICES: std::ops::RangeInclusive<u64> = 1..=10;
+
 pub const LOG_LINES_MAX: u64 = 2000;
 
 /// A service as its customer wants it.
@@ -77,6 +80,8 @@ pub struct Plan {
     /// The limits of one replica.
     pub each: Room,
     pub state_bytes_max: u64,
+    /// None if the offer has no prices.
+    pub price: Option<Price>,
     /// As in `smrcloud plan --json`: availability, latency, throughput and their assumptions.
     pub prediction: Option<serde_json::Map<String, serde_json::Value>>,
     /// The changes of members, if the service exists.
@@ -87,6 +92,14 @@ pub struct Plan {
     /// The plan for people, in brief and with every reason.
     pub summary: String,
     pub details: String,
+}
+
+/// Of the cores, the memory and the state that a service reserves.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Price {
+    /// For 730 hours.
+    pub monthly: f64,
+    pub currency: String,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -307,6 +320,10 @@ pub struct NewToken {
     /// The default is 90 days.
     #[schemars(range(min = *VALID_SECONDS.start(), max = *VALID_SECONDS.end()))]
     pub valid_seconds: Option<u64>,
+    /// Limits it to these services, which need not exist yet. It then reaches no tokens and no audit log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = *TOKEN_SERVICES.start(), max = *TOKEN_SERVICES.end()))]
+    pub services: Option<Vec<Name>>,
     /// Only the provider may name another customer than its own.
     pub customer: Option<Name>,
 }
@@ -347,6 +364,8 @@ pub struct Period {
 pub struct UsageReport {
     pub from: String,
     pub to: String,
+    /// None if the offer has no prices.
+    pub currency: Option<String>,
     pub services: Vec<UsageRow>,
     /// The sums for each customer.
     pub customers: Vec<UsageRow>,
@@ -364,6 +383,8 @@ pub struct UsageRow {
     pub state_bytes: u64,
     /// Each counts once, however many replicas execute it.
     pub commands: u64,
+    /// Of what was reserved, at the prices of that time. None if the offer had none.
+    pub price: Option<f64>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -18,6 +18,7 @@ mod blobs;
 mod controller;
 pub mod documents;
 mod files;
+pub mod fleet;
 mod founding;
 mod key;
 mod leadership;

@@ -199,7 +199,10 @@ impl Pack {
     }
 
     /// Whether `binary` is the `smrcloud` in this pack.
-    fn begins_with(&self, binary: &Path) -> io::Result<bool> {
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn begins_with(&self, binary: &Path) -> io::Result<bool> {
         let binary = File::open(binary)?;
         Ok(binary.metadata()?.len() == self.packages.start
             && are_equal(binary, self.part(&(0..self.packages.start))?)?)

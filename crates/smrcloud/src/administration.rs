@@ -12,7 +12,7 @@ use smr_cloud::logs::Line;
 use smr_wire::ReplicaId;
 use tempfile::NamedTempFile;
 
-pub(crate) use self::http::{follow, path, with_fields};
+pub(crate) use self::http::{follow, follow_at, path, with_fields};
 pub(crate) use self::local::{Local, Quiet, Terminal};
 use crate::offer::Offer;
 use crate::output::{Code, Output, Trouble, Unwritten, print};

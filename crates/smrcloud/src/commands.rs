@@ -28,6 +28,7 @@ mod dev;
 mod down;
 mod drain;
 mod entry_points;
+mod fleet;
 mod fuzz;
 mod gateway;
 mod image;
@@ -46,6 +47,7 @@ mod operations;
 mod places;
 mod plan;
 mod pod;
+mod prices;
 mod probe;
 mod rehearsal;
 mod rejuvenate;
@@ -286,6 +288,12 @@ verbs! {
         Customers: customers at;
         /// Show the room of the places, or drain one.
         Places: places at;
+        /// Show what needs attention, or upgrade all services.
+        Fleet: fleet at;
+        /// Show or set the prices of cores, memory and state.
+        ///
+        /// New prices hold from now on. A price that no flag names stays.
+        Prices: prices at;
     }
     "Set up machines" {
         /// Have systemd start a service with this machine.

@@ -295,7 +295,6 @@ impl Trouble {
         &self.what
     }
 
-    #[cfg(test)]
     pub(crate) fn exit_code(&self) -> Code {
         self.code
     }

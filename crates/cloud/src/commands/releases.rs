@@ -89,6 +89,16 @@ pub fn is_staged(service: &ServiceDir) -> Result<bool, DeployError> {
     Ok(Programs::of(service).runs()?.is_some_and(|runs| runs.staged.is_some()))
 }
 
+/// The executables of the release that runs.
+///
+/// # Errors
+/// The files of the service cannot be read.
+pub fn current_programs(service: &ServiceDir) -> Result<Vec<std::path::PathBuf>, DeployError> {
+    let programs = Programs::of(service);
+    let runs = programs.runs()?;
+    Ok(runs.iter().flat_map(|runs| runs.program.all()).map(|build| programs.path(build.digest)).collect())
+}
+
 /// What a deployment needs in order to return to an earlier release.
 pub struct Rollback {
     pub from: u32,

@@ -50,7 +50,9 @@ impl Source {
             return Ok(vec![Source::handed_over(file)?]);
         }
         if !options.program.packs().is_empty() {
-            let is_repacked = options.program.rollback_to().is_some() && blueprint.application.is_separate();
+            let is_repacked =
+                matches!(options.program, ProgramSource::Release { .. } | ProgramSource::Upgraded(_))
+                    && blueprint.application.is_separate();
             let source = if is_repacked { Source::Earlier } else { Source::File };
             return Ok(options.program.packs().iter().cloned().map(source).collect());
         }
@@ -168,7 +170,10 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     let differs = |(source, current): (&Source, Digest)| match source {
         Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.machine.binary, rules),
         Source::HandedOver(pack) => !pack.is_in(&programs.path(current), rules),
-        Source::File(file) | Source::Earlier(file) => digest(file).is_ok_and(|it| it != current),
+        Source::Earlier(pack) => {
+            !Pack::open(pack).and_then(|it| it.begins_with(&options.machine.binary)).unwrap_or(false)
+        }
+        Source::File(file) => digest(file).is_ok_and(|it| it != current),
     };
     let current = runs.program.all().map(|build| build.digest);
     sources.len() != current.clone().count() || sources.iter().zip(current).any(differs)

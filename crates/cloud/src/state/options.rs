@@ -72,6 +72,8 @@ pub enum ProgramSource {
         packs: Vec<PathBuf>,
         number: u32,
     },
+    /// The copies of the current release. Their application gets [`Machine::binary`], unless it has that.
+    Upgraded(Vec<PathBuf>),
 }
 
 /// The risks that the caller accepts. By default, each is refused.
@@ -107,7 +109,9 @@ impl ProgramSource {
         match self {
             ProgramSource::Described | ProgramSource::Current => &[],
             ProgramSource::Pack(pack) | ProgramSource::HandedOver(pack) => std::slice::from_ref(pack),
-            ProgramSource::Recovered { packs, .. } | ProgramSource::Release { packs, .. } => packs,
+            ProgramSource::Recovered { packs, .. }
+            | ProgramSource::Release { packs, .. }
+            | ProgramSource::Upgraded(packs) => packs,
         }
     }
 

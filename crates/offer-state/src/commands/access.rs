@@ -1,5 +1,7 @@
 //! Customers and their tokens.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Acting, Action, Command};
@@ -24,9 +26,14 @@ pub struct Found {
     pub token: AddToken,
 }
 
-/// The token whose secret has this digest.
+/// The token whose secret has this digest. One that is limited to services is [`Reason::Forbidden`], since a
+/// server of release 0.3.0 would ignore the limit.
 #[derive(Serialize, Deserialize)]
 pub struct Authenticate(pub Sha256);
+
+/// As [`Authenticate`], for a server that enforces [`Token::services`].
+#[derive(Serialize, Deserialize)]
+pub struct AuthenticateLimited(pub Sha256);
 
 /// Adds a customer, or changes its terms. Services beyond a lower quota run on, and cannot grow.
 #[derive(Serialize, Deserialize)]
@@ -45,6 +52,10 @@ pub struct AddToken {
     /// It is part of the reply, so that a repeated request shows the same one.
     pub secret: Sealed,
 }
+
+/// Adds a token that reaches only these services. They need not exist yet.
+#[derive(Serialize, Deserialize)]
+pub struct AddLimitedToken(pub AddToken, pub BTreeSet<Name>);
 
 #[derive(Serialize, Deserialize)]
 pub struct RevokeToken(pub u64);
@@ -82,6 +93,15 @@ impl Command for Found {
 }
 
 impl Command for Authenticate {
+    type Reply = Token;
+
+    fn apply(self, ledger: &mut Ledger) -> Result<Token, Refusal> {
+        let token = Some(AuthenticateLimited(self.0).apply(ledger)?).filter(|token| token.services.is_none());
+        token.ok_or_else(|| Reason::Forbidden.because("this server is too old for a token that has services"))
+    }
+}
+
+impl Command for AuthenticateLimited {
     type Reply = Token;
 
     fn apply(self, ledger: &mut Ledger) -> Result<Token, Refusal> {
@@ -172,7 +192,31 @@ impl Action for AddToken {
             );
         }
         let expires_ms = ledger.now_ms.saturating_add(valid_ms);
-        let token = Token { id: ledger.next_id(), name, customer, role, expires_ms };
+        let token = Token { id: ledger.next_id(), name, customer, role, expires_ms, services: None };
+        ledger.tokens.insert(digest, token.clone());
+        Ok((token, secret))
+    }
+}
+
+impl Action for AddLimitedToken {
+    type Reply = (Token, Sealed);
+
+    fn words(&self) -> String {
+        format!("{} for {}", self.0.words(), Vec::from_iter(self.1.iter().map(Name::as_str)).join(", "))
+    }
+
+    fn concerns(&self, ledger: &Ledger) -> Option<Name> {
+        self.0.concerns(ledger)
+    }
+
+    fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<Self::Reply, Refusal> {
+        let AddLimitedToken(add, services) = self;
+        if add.role == Role::Provider {
+            return Err(Reason::Conflict.because("the role `provider` cannot be limited to services"));
+        }
+        let digest = add.digest.clone();
+        let (mut token, secret) = add.act(caller, ledger)?;
+        token.services = Some(services);
         ledger.tokens.insert(digest, token.clone());
         Ok((token, secret))
     }

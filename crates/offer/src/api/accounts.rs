@@ -55,7 +55,11 @@ pub(super) async fn remove_customer(call: Call, (): ()) -> Result<(), Error> {
 }
 
 pub(super) async fn list_places(call: Call, (): ()) -> Result<Json<Vec<PlaceRoom>>, Error> {
-    let room = |place: PlaceUse| PlaceRoom {
+    Ok(Json(call.ask(ListPlaces { except: None }).await?.into_iter().map(room_of).collect()))
+}
+
+pub(super) fn room_of(place: PlaceUse) -> PlaceRoom {
+    PlaceRoom {
         zone: definition(&place).map(|place| place.zone.to_string()).unwrap_or_default(),
         name: place.name,
         capacity: place.place.capacity,
@@ -66,8 +70,7 @@ pub(super) async fn list_places(call: Call, (): ()) -> Result<Json<Vec<PlaceRoom
         trouble: place.place.condition.trouble,
         held: place.place.condition.is_held,
         obstacles: place.obstacles,
-    };
-    Ok(Json(call.ask(ListPlaces { except: None }).await?.into_iter().map(room).collect()))
+    }
 }
 
 pub(super) async fn drain_place(call: Call, Json(Draining { drained }): Json<Draining>) -> Result<(), Error> {

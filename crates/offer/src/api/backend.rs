@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use smr_cloud::{Home, Places, Record, ServiceDir};
 use smr_crypto::IdentityKey;
-use smr_offer_state::commands::{Acting, Authenticate, LEASE_MS, Note, NoteOrder};
+use smr_offer_state::commands::{Acting, Authenticate, AuthenticateLimited, LEASE_MS, Note, NoteOrder};
 use smr_offer_state::{Reason, Role, Service, Sha256, Token};
 use tempfile::TempDir;
 
@@ -40,7 +40,12 @@ pub(super) struct Opened {
 
 impl Backend for Server {
     async fn authenticate(&self, secret: Sha256) -> Result<Token, Error> {
-        Ok(self.ledger.call(Authenticate(secret)).await?)
+        Ok(match self.ledger.call(Authenticate(secret.clone())).await {
+            Err(it) if it.reason == Reason::Forbidden => {
+                self.ledger.call(AuthenticateLimited(secret)).await?
+            }
+            token => token?,
+        })
     }
 
     fn health(&self) -> Result<Health, Error> {

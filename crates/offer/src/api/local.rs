@@ -127,7 +127,14 @@ impl Local {
 impl Backend for Local {
     async fn authenticate(&self, secret: Sha256) -> Result<Token, Error> {
         let name: Name = "operator".parse().expect("it is a name");
-        let token = Token { id: 0, name: name.clone(), customer: name, role: Own, expires_ms: u64::MAX };
+        let token = Token {
+            id: 0,
+            name: name.clone(),
+            customer: name,
+            role: Own,
+            expires_ms: u64::MAX,
+            services: None,
+        };
         let other =
             || Reason::Unauthenticated.because("each start of `smrcloud console` prints a new token").into();
         (secret == self.secret).then_some(token).ok_or_else(other)

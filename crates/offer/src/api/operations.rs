@@ -1,13 +1,14 @@
 //! The routes that open an operation on a service, and those that show operations.
 
 use smr_admin::operations::replace::REPLICAS_MAX;
-use smr_offer_state::commands::{Cancel, FindBackup, FindOperation, ListOperations, ListPlaces};
-use smr_offer_state::{Operation, Rescue, Work};
+use smr_offer_state::commands::{Cancel, ListOperations, ListPlaces};
+use smr_offer_state::{Operation, Rescue, Role, Work};
 
 use super::call::Call;
 use super::input::{Query, within};
+use super::reach::unless_gone;
 use super::reply::{Accepted, Json};
-use crate::documents::{Error, Removal, Restore, TakeDown};
+use crate::documents::{Error, OfCustomer, Removal, Restore, TakeDown};
 use crate::planning;
 
 pub(super) async fn start(call: Call, (): ()) -> Result<Accepted, Error> {
@@ -36,7 +37,7 @@ pub(super) async fn back_up(call: Call, (): ()) -> Result<Accepted, Error> {
 pub(super) async fn restore(call: Call, Json(Restore { backup }): Json<Restore>) -> Result<Accepted, Error> {
     let call = &call;
     call.submit(|_| async move {
-        let stored = call.ask(FindBackup { customer: call.customer(), id: backup }).await?;
+        let stored = call.backup(backup).await?;
         let (old, places) =
             (call.server.key.open(&stored.blueprint)?, call.ask(ListPlaces { except: None }).await?);
         let plan = call
@@ -67,14 +68,19 @@ pub(super) async fn rescue(call: Call, Json(rescue): Json<Rescue>) -> Result<Acc
 }
 
 pub(super) async fn list_operations(call: Call, (): ()) -> Result<Json<Vec<Operation>>, Error> {
-    call.ask(ListOperations { customer: call.customer() }).await.map(Json)
+    Ok(Json(call.reached(call.ask(ListOperations { customer: call.customer() }).await?, |it| &it.service)))
 }
 
-pub(super) async fn get_operation(call: Call, (): ()) -> Result<Json<Operation>, Error> {
-    call.ask(FindOperation { customer: call.customer(), id: call.subject()? }).await.map(Json)
+pub(super) async fn get_operation(
+    call: Call,
+    Query(of): Query<OfCustomer>,
+) -> Result<Json<Operation>, Error> {
+    let other = of.customer.filter(|_| call.token.role == Role::Provider);
+    call.operation_of(other.unwrap_or(call.customer())).await.map(Json)
 }
 
 pub(super) async fn cancel(call: Call, (): ()) -> Result<(), Error> {
+    unless_gone(call.operation_of(call.customer()).await)?;
     call.act(Cancel(call.subject()?)).await?;
     call.server.news.notify_one();
     Ok(())

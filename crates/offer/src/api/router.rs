@@ -16,6 +16,7 @@ use super::backend::Backend;
 use super::call::Call;
 use super::openapi::{self, DOCUMENT_PATH, HEALTH_PATH};
 use super::pages;
+use super::reach;
 use super::reply::{Json, Reply, Response};
 use super::route::Route;
 use super::tokens::digest_of;
@@ -90,6 +91,7 @@ impl<B: Backend> Router<B> {
         };
         let _slot = slots.try_acquire_many(route.weight).map_err(busy)?;
         let subject = found.params.iter().next().map(|(_, value)| value.to_owned()).unwrap_or_default();
+        reach::admit(&token, &route.path, &subject)?;
         (route.answer)(Call::new(self.server.clone(), token, head.clone(), subject), body).await
     }
 

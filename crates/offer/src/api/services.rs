@@ -11,7 +11,7 @@ use super::reply::{Json, Versioned};
 use crate::documents::{Descriptor, DescriptorQuery, Details, DetailsQuery, Error};
 
 pub(super) async fn list_services(call: Call, (): ()) -> Result<Json<Vec<Summary>>, Error> {
-    call.ask(ListServices { customer: call.customer() }).await.map(Json)
+    Ok(Json(call.reached(call.ask(ListServices { customer: call.customer() }).await?, |it| &it.name)))
 }
 
 pub(super) async fn get_service(

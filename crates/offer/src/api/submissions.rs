@@ -12,7 +12,7 @@ use smr_plan::{Application, Blueprint, ProgramCost};
 use super::call::Call;
 use super::input::{malformed, within};
 use super::reply::{Accepted, Json, Versioned};
-use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Submission};
+use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Price, Submission};
 use crate::machine;
 use crate::planning::{self, Planned, Wanted};
 use crate::server::builtins;
@@ -21,13 +21,18 @@ const FILE_NAME_CHARS_MAX: usize = 200;
 
 pub(super) async fn plan(call: Call, Json(submission): Json<Submission>) -> Result<Json<Plan>, Error> {
     let service = match name_in(&submission.description).and_then(|name| name.parse::<Name>().ok()) {
-        Some(name) => call.ask(Find { customer: call.customer(), name }).await?,
+        Some(name) => {
+            call.check_reach(&name)?;
+            call.ask(Find { customer: call.customer(), name }).await?
+        }
         None => None,
     };
     let (blueprint, plan) = planned(&call, &submission, service.as_ref()).await?;
     let name = plan.name.parse().map_err(|rule| malformed("body", rule))?;
-    call.ask(CheckQuota(call.customer(), name, planning::footprint(&blueprint))).await?;
-    Ok(Json(plan))
+    let footprint = planning::footprint(&blueprint);
+    let price = call.prices().await?.map(|prices| Price::of(&footprint, prices));
+    call.ask(CheckQuota(call.customer(), name, footprint)).await?;
+    Ok(Json(Plan { price, ..plan }))
 }
 
 pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Result<Accepted, Error> {
@@ -172,6 +177,7 @@ fn shown(Planned { blueprint, prediction }: &Planned, record: Option<Record>) ->
         places: blueprint.spread.iter().map(ToString::to_string).collect(),
         each: planning::size(blueprint),
         state_bytes_max: planning::footprint(blueprint).state_bytes,
+        price: None,
         prediction: serde_json::json!(prediction).as_object().cloned(),
         stages: change.iter().flat_map(|change| &change.stages).map(smr_cloud::Stage::words).collect(),
         weaker: change.and_then(|change| change.weaker),

@@ -1,13 +1,13 @@
 //! Tokens: 256 random bits, of which the ledger has the SHA-256.
 
 use smr_crypto::Digest;
-use smr_offer_state::commands::{AddToken, ListTokens, RevokeToken};
+use smr_offer_state::commands::{AddLimitedToken, AddToken, ListTokens, RevokeToken};
 use smr_offer_state::{Name, Role, Sha256, Token};
 
 use super::call::Call;
 use super::input::{Query, within};
 use super::reply::Json;
-use crate::documents::{Error, IssuedToken, NewToken, OfCustomer, VALID_SECONDS};
+use crate::documents::{Error, IssuedToken, NewToken, OfCustomer, TOKEN_SERVICES, VALID_SECONDS};
 use crate::key::{Key, random};
 use crate::ledger::sha256;
 
@@ -51,8 +51,12 @@ pub(super) async fn add_token(call: Call, Json(new): Json<NewToken>) -> Result<J
     within("valid_seconds", new.valid_seconds, &VALID_SECONDS)?;
     let (customer, valid_ms) =
         (new.customer.unwrap_or(call.customer()), new.valid_seconds.unwrap_or(USUAL_SECONDS) * 1000);
-    let (token, secret) =
-        call.act(new_token(&call.server.key, new.name, customer, new.role, valid_ms).0).await?;
+    within("the length of services", new.services.as_ref().map(|it| it.len() as u64), &TOKEN_SERVICES)?;
+    let (add, _) = new_token(&call.server.key, new.name, customer, new.role, valid_ms);
+    let (token, secret) = match new.services {
+        Some(services) => call.act(AddLimitedToken(add, services.into_iter().collect())).await?,
+        None => call.act(add).await?,
+    };
     Ok(Json(IssuedToken { token, secret: call.server.key.open(&secret)? }))
 }
 

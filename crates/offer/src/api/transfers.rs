@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use smr_offer_state::commands::{AddUpload, FindBackup, ListBackups, Note, RemoveBackup};
+use smr_offer_state::commands::{AddUpload, ListBackups, Note, RemoveBackup};
 use smr_offer_state::{Backup, Reason};
 use tokio::fs::File;
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
 use super::input::{BODY_TIMEOUT, malformed};
+use super::reach::unless_gone;
 use super::reply::{Download, Json, internal};
 use crate::documents::{Error, Uploaded};
 
@@ -42,11 +43,11 @@ pub(super) async fn upload(mut call: Call, mut body: Incoming) -> Result<Json<Up
 }
 
 pub(super) async fn list_backups(call: Call, (): ()) -> Result<Json<Vec<Backup>>, Error> {
-    call.ask(ListBackups { customer: call.customer() }).await.map(Json)
+    Ok(Json(call.reached(call.ask(ListBackups { customer: call.customer() }).await?, |it| &it.service)))
 }
 
 pub(super) async fn download_backup(call: Call, (): ()) -> Result<Download, Error> {
-    let backup = call.ask(FindBackup { customer: call.customer(), id: call.subject()? }).await?.backup;
+    let backup = call.backup(call.subject()?).await?.backup;
     if !call.server.peers.fetch(&backup.sha256).await {
         return Err(Reason::Unavailable.because("no server that runs has this backup").into());
     }
@@ -55,5 +56,6 @@ pub(super) async fn download_backup(call: Call, (): ()) -> Result<Download, Erro
 }
 
 pub(super) async fn remove_backup(call: Call, (): ()) -> Result<(), Error> {
+    unless_gone(call.backup(call.subject()?).await)?;
     call.act(RemoveBackup(call.subject()?)).await
 }

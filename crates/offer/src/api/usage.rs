@@ -10,6 +10,7 @@ use smr_wire::Timestamp;
 
 use super::call::Call;
 use super::input::{Query, malformed};
+use super::prices::amount;
 use super::reply::{Csv, Json};
 use crate::documents::{Error, Period, UsageReport, UsageRow};
 
@@ -34,6 +35,7 @@ pub(super) async fn get_usage(call: Call, Query(period): Query<Period>) -> Resul
             page => rows.extend(page),
         }
     }
+    let rows = call.reached(rows, |(_, service, _)| service);
     let mut sums = BTreeMap::<Name, Usage>::new();
     for (customer, _, usage) in &rows {
         sums.entry(customer.clone()).and_modify(|sum| *sum = sum.and(*usage)).or_insert(*usage);
@@ -41,11 +43,12 @@ pub(super) async fn get_usage(call: Call, Query(period): Query<Period>) -> Resul
     let services =
         rows.into_iter().map(|(customer, service, usage)| row(customer, Some(service), usage)).collect();
     let customers = sums.into_iter().map(|(customer, usage)| row(customer, None, usage)).collect();
-    Ok(Json(UsageReport { from, to, services, customers }))
+    let currency = call.prices().await?.map(|prices| prices.currency);
+    Ok(Json(UsageReport { from, to, currency, services, customers }))
 }
 
 pub(super) async fn get_usage_csv(call: Call, period: Query<Period>) -> Result<Csv, Error> {
-    let Json(UsageReport { from, to, services, customers }) = get_usage(call, period).await?;
+    let Json(UsageReport { from, to, currency, services, customers }) = get_usage(call, period).await?;
     let line = |row: &UsageRow| {
         let (customer, service) = (cell(&row.customer), row.service.as_ref().map(cell).unwrap_or_default());
         let UsageRow {
@@ -56,12 +59,15 @@ pub(super) async fn get_usage_csv(call: Call, period: Query<Period>) -> Result<C
             commands,
             ..
         } = row;
+        let price = |currency| format!(",{:.6},{currency}", row.price.unwrap_or_default());
+        let price = currency.as_ref().map(price).unwrap_or_default();
         format!(
             "{from},{to},{customer},{service},{reserved_core_seconds:.3},{used_core_seconds:.3},\
-             {reserved_memory_mib_seconds},{state_bytes},{commands}\r\n"
+             {reserved_memory_mib_seconds},{state_bytes},{commands}{price}\r\n"
         )
     };
-    Ok(Csv(format!("{HEADER}\r\n{}", services.iter().chain(&customers).map(line).collect::<String>())))
+    let price = if currency.is_some() { ",price,currency" } else { "" };
+    Ok(Csv(format!("{HEADER}{price}\r\n{}", services.iter().chain(&customers).map(line).collect::<String>())))
 }
 
 fn row(customer: Name, service: Option<Name>, usage: Usage) -> UsageRow {
@@ -74,6 +80,7 @@ fn row(customer: Name, service: Option<Name>, usage: Usage) -> UsageRow {
         reserved_memory_mib_seconds: usage.reserved_memory_mib_ms / 1000,
         state_bytes: usage.state_bytes,
         commands: usage.commands,
+        price: usage.price_micros.map(amount),
     }
 }
 

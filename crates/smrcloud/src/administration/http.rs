@@ -83,6 +83,16 @@ pub(crate) fn path(service: &str, rest: &str) -> Result<String, Trouble> {
 /// Shows the progress of an operation until it has ended. It continues if this command ends.
 pub(crate) fn follow(
     offer: &Offer,
+    operation: Operation,
+    output: Output,
+) -> Result<(Operation, Answer), Trouble> {
+    follow_at(offer, &format!("operations/{}", operation.id), operation, output)
+}
+
+/// As [`follow`], for an operation that this `route` shows.
+pub(crate) fn follow_at(
+    offer: &Offer,
+    route: &str,
     mut operation: Operation,
     output: Output,
 ) -> Result<(Operation, Answer), Trouble> {
@@ -97,7 +107,7 @@ pub(crate) fn follow(
             break;
         }
         sleep(POLL);
-        match offer.get(&format!("operations/{}", operation.id)) {
+        match offer.get(route) {
             Ok(later) => (operation, answered) = (later, Instant::now()),
             Err(_) if answered.elapsed() < SILENCE_MAX => {}
             Err(trouble) => {

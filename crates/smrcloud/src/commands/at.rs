@@ -11,8 +11,8 @@ use smr_offer_state::Operation;
 use ureq::http::Method;
 
 use super::{
-    apply, audit, backup, backups, bench, call, consumers, customers, deliver, gateway, import, operations,
-    places, plan, rescue, restore, tokens, up, usage, watch,
+    apply, audit, backup, backups, bench, call, consumers, customers, deliver, fleet, gateway, import,
+    operations, places, plan, prices, rescue, restore, tokens, up, usage, watch,
 };
 use crate::administration::{Administration, Anywhere, follow, path, refuse_flags, show, with_fields};
 use crate::offer::{Offer, Payload};
@@ -75,7 +75,7 @@ macro_rules! only_at_offers {
 
 only_at_offers! {
     operations::Operations, backups::Backups, tokens::Tokens, usage::Usage, audit::Audit,
-    customers::Customers, places::Places
+    customers::Customers, places::Places, fleet::Fleet, prices::Prices
 }
 
 struct At<'a> {

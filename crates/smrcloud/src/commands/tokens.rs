@@ -8,6 +8,7 @@ use smr_offer_state::{Name, Role, Token};
 use smr_text::layout::table;
 use smr_text::time::utc;
 use smr_text::units::{Kind, Quantity, SECOND_MS};
+use smr_text::words::enumeration;
 use smr_wire::Timestamp;
 use ureq::http::Method;
 
@@ -43,6 +44,9 @@ enum Verb {
         /// How long it is valid.
         #[arg(long, value_name = "TIME", default_value = "90d", value_parser = |text: &str| VALID.read(text))]
         valid: u64,
+        /// Limit it to this service, which need not exist yet. Repeat the flag for more.
+        #[arg(long = "service", value_name = "NAME", value_delimiter = ',')]
+        services: Option<Vec<Name>>,
     },
     /// End a token at once.
     Revoke {
@@ -54,9 +58,14 @@ enum Verb {
 impl Tokens {
     pub(super) fn run_at(self, offer: &Offer, output: Output) -> Result<ExitCode, Trouble> {
         match self.verb {
-            Some(Verb::Add { name, role, valid }) => {
-                let new =
-                    NewToken { name, role, valid_seconds: Some(valid / SECOND_MS), customer: self.customer };
+            Some(Verb::Add { name, role, valid, services }) => {
+                let new = NewToken {
+                    name,
+                    role,
+                    valid_seconds: Some(valid / SECOND_MS),
+                    services,
+                    customer: self.customer,
+                };
                 let issued: IssuedToken = offer.ask(&Method::POST, "tokens", &Payload::of(&new))?;
                 let written = output.result(&issued, |issued| issued.secret.clone());
                 written
@@ -75,7 +84,7 @@ impl Tokens {
                         it.id.to_string(),
                         it.role.to_string(),
                         utc(Timestamp(it.expires_ms)),
-                        it.name.to_string(),
+                        name_and_services(it),
                     ]
                 };
                 let titles = ["id", "role", "until (UTC)", "name"];
@@ -85,6 +94,15 @@ impl Tokens {
             }
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn name_and_services(Token { name, services, .. }: &Token) -> String {
+    let services = Vec::from_iter(services.iter().flatten().map(Name::as_str));
+    if services.is_empty() {
+        name.to_string()
+    } else {
+        format!("{name}, only for {}", enumeration(&services))
     }
 }
 

@@ -40,7 +40,7 @@ impl Usage {
     }
 }
 
-fn words(UsageReport { from, to, services, customers }: &UsageReport) -> String {
+fn words(UsageReport { from, to, currency, services, customers }: &UsageReport) -> String {
     let row = |it: &UsageRow| {
         [
             format!("{:.0}/{:.0}", it.used_core_seconds, it.reserved_core_seconds),
@@ -50,10 +50,17 @@ fn words(UsageReport { from, to, services, customers }: &UsageReport) -> String 
             format!("{}/{}", it.customer, it.service.as_ref().map_or("*", |name| name.as_str())),
         ]
     };
-    let rows = table(
-        ["core-seconds", "GiB-hours", "state", "commands", "service"],
-        services.iter().chain(customers).map(row),
-    );
+    let all = services.iter().chain(customers);
+    let rows = match currency {
+        None => table(["core-seconds", "GiB-hours", "state", "commands", "service"], all.map(row)),
+        Some(currency) => {
+            let priced = |it: &UsageRow| {
+                let [cores, memory, state, commands, service] = row(it);
+                [cores, memory, state, commands, format!("{:.2}", it.price.unwrap_or_default()), service]
+            };
+            table(["core-seconds", "GiB-hours", "state", "commands", currency, "service"], all.map(priced))
+        }
+    };
     format!("From {from} to {to}. Core-seconds are used/reserved; memory is reserved.\n\n{rows}")
 }
 

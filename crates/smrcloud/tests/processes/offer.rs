@@ -2,6 +2,7 @@
 
 mod backups;
 mod customers;
+mod fleet;
 mod greedy;
 mod owners;
 mod packages;

@@ -234,10 +234,11 @@ fn words(text: &str, plan: &Plan) -> String {
         "Each replica gets {cores} cores and {memory}, for a state of up to {}.",
         bytes_in_words(plan.state_bytes_max)
     );
+    let price = plan.price.iter().map(|it| format!("It costs {:.2} {} a month.", it.monthly, it.currency));
     let stages = plan.stages.iter().map(|stage| format!("The change {stage}."));
     let weaker = plan.weaker.iter().map(|why| format!("It survives less afterwards: {why}."));
     format!(
         "{text}\n\n{}",
-        fitted(&[limits].into_iter().chain(stages).chain(weaker).collect::<Vec<_>>().join("\n"))
+        fitted(&[limits].into_iter().chain(price).chain(stages).chain(weaker).collect::<Vec<_>>().join("\n"))
     )
 }

@@ -12,7 +12,7 @@ const ROLES: [&str; 4] = ["view", "deploy", "own", "provider"];
 fn least_role(line: &str) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
     match line {
-        _ if has(&["/customers", "/places"]) => "provider",
+        _ if has(&["/customers", "/places", "/fleet", "PUT /v1/prices"]) => "provider",
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
@@ -60,6 +60,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     let token = |role| scene.json("ann", &format!("tokens add {role} --role {role}"));
     let tokens = ["view", "deploy", "own"].map(token);
     let [view, deploy, own] = tokens.each_ref().map(|token| token["secret"].as_str().expect("a secret"));
+    let limited = scene.run("ann", "tokens add limited --role own --service absent");
     let document = scene.ask("", "GET /v1/openapi.json", "").body;
     let paths =
         document["paths"].as_object().expect("paths").iter().filter(|(path, _)| *path != "/v1/health");
@@ -70,7 +71,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 49);
+    assert_eq!(lines.len(), 54);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -106,6 +107,10 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             let expected: &[u16] = if role < least { &[403] } else { &[200, 400, 404] };
             assert!(expected.contains(&status), "{line} as {}: {status}", ROLES[role]);
         }
+        let beyond = scene.ask(&limited, &of_ann, &body(line));
+        let is_closed = ["{", "/tokens", "/audit"].iter().any(|it| line.contains(it)) || least == 3;
+        assert_eq!(beyond.status == 403, is_closed, "{line}");
+        assert!(!beyond.body.to_string().contains("secret"), "{line}");
         let foreign = scene.ask(&bob, &of_ann, &body(line));
         match least_role(line) {
             "provider" => assert_eq!(foreign.status, 403, "{line}"),
