@@ -500,7 +500,7 @@ async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
         _ => None,
     };
     let (state, obstacle) = match answer {
-        // It runs with a new key, so its directory was lost. Otherwise the other agent has only taken its port.
+        // It runs with a new key, so its directory was lost. In other states, only its port is taken.
         Some((AgentState::Runs, _)) if error.is_other_agent() => (AgentState::Lost, None),
         answer => answer.unwrap_or((AgentState::Unknown, None)),
     };
