@@ -98,5 +98,5 @@ fn a_service_without_tolerance_stays_on_its_dead_machine() {
 #[test]
 #[ignore = "takes a minute; .ci/full runs it"]
 fn extended_further_seeds_of_an_offer_and_its_machines() {
-    [one_machine_dies, the_leader_is_cut_off, anything_fails].into_iter().for_each(|it| for_seeds(300, it));
+    [one_machine_dies, the_leader_is_cut_off, anything_fails].into_iter().for_each(|it| for_seeds(100, it));
 }

@@ -122,7 +122,7 @@ async fn extended_an_erased_service_leaves_nothing_after_an_interrupted_move_and
 
     let _first = scene.serve("first", "--grace 30s");
     let rescue =
-        scene.ask(&token, "POST /v1/services/idle/rescue", r#"-d '{"confirm":true,"new_key":true}'"#).body;
+        scene.ask(&token, "POST /v1/services/idle/rescue", r#"-d '{"confirm":true,"without":[0,1]}'"#).body;
     until("a rescued replica starts", || count(&fleet) > 3).await;
     signal(second.running.id(), Signal::KILL);
     assert_eq!(scene.ended(&token, &rescue).await["error"], Value::Null);
