@@ -39,6 +39,10 @@ impl Audit {
         push(&mut self.changes, entry);
     }
 
+    pub(crate) fn last_change(&self) -> Option<u64> {
+        self.changes.back().map(|entry| entry.id)
+    }
+
     /// A repeat within a few minutes adds nothing.
     pub(crate) fn add_other(&mut self, mut entry: AuditEntry) {
         entry.refused = entry.refused.map(|why| shortened(why, TEXT_BYTES_MAX));

@@ -8,6 +8,7 @@ mod leading;
 mod places;
 mod pricing;
 mod queries;
+mod recovery;
 mod submit;
 mod sweeping;
 
@@ -30,6 +31,7 @@ pub use queries::{
     Account, Blobs, Find, FindBackup, FindOperation, ListAccounts, ListAudit, ListBackups, ListOperations,
     ListServices, ListTokens, ListUsage, Load, Summary,
 };
+pub use recovery::{GetMark, Mark, NoteBackup, Resume, Resumed};
 pub use submit::{AddUpload, Cancel, CheckQuota, RemoveBackup, Submit};
 pub use sweeping::{AddLeftover, AddTraces, ListErased, ListLeftovers, Swept};
 
@@ -98,6 +100,9 @@ commands! {
     Report: Fenced<Report>,
     Finish: Fenced<Finish>,
     CheckQuota: CheckQuota,
+    GetMark: GetMark,
+    NoteBackup: NoteBackup,
+    Resume: Resume,
     Blobs: Blobs,
     Load: Load,
     Find: Find,

@@ -18,7 +18,7 @@ pub struct Ledger {
     /// The agreed time of the current command.
     pub(crate) now_ms: u64,
     /// Services, operations, tokens, backups and audit entries share one sequence.
-    last_id: u64,
+    pub(crate) last_id: u64,
     pub(crate) customers: BTreeMap<Name, Customer>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) prices: Option<Prices>,

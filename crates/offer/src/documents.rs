@@ -68,6 +68,9 @@ pub struct Submission {
     pub dry_run: bool,
 }
 
+/// The kind of the risk that the ledger survives less than the zones allow. Its replicas do not know of it.
+pub const LEDGER_RISK: &str = "ledger_outgrown";
+
 /// What a submission would build.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Plan {

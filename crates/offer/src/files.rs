@@ -16,9 +16,11 @@ use crate::ledger::sha256;
 use crate::planning::footprint;
 use crate::views;
 
+const KEY_FILE: &str = "admin.key";
+
 /// With these and the record, another machine administers the service.
 const NAMES: [&str; 6] = [
-    "admin.key",
+    KEY_FILE,
     "genesis.bin",
     "members.bin",
     "observations.json",
@@ -68,6 +70,11 @@ impl Files {
         Ok(dir.keep(&self.record)?)
     }
 
+    /// The seed of the administrator's key.
+    pub(crate) fn administrator(&self) -> Option<[u8; 32]> {
+        BASE64_STANDARD.decode(self.others.get(KEY_FILE)?).ok()?.try_into().ok()
+    }
+
     /// What the ledger stores of a service that its customer knows as `name`.
     pub(crate) fn stored(&self, dir: &ServiceDir, name: &Name, key: &Key) -> Result<Stored, DeployError> {
         let (record, listed) = (&self.record, releases::list(dir, &self.record)?);
@@ -82,7 +89,7 @@ impl Files {
     }
 }
 
-/// The name of a service on the provider's machines. Its fixed length keeps it from being part of another
+/// The name of a service on the provider's machines. Its leading zeros keep it from being part of another
 /// one.
 pub(crate) fn internal_name(service: &Service) -> ServiceName {
     let name = if service.is_ledger() {

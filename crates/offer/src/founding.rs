@@ -1,22 +1,19 @@
-//! Creates the ledger of a new offer.
+//! Plans the ledger, and creates that of a new offer.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
 use smr_cloud::apply::occupied_place;
 use smr_cloud::{DeployOptions, Home, Places, Progress, RecordStore, ServiceDir, deploy, remove_unfinished};
 use smr_offer_state::commands::PlaceUse;
-use smr_offer_state::{Room, Spec};
-use smr_plan::{Place, ServiceName};
+use smr_offer_state::{Capacity, Refusal, Room};
+use smr_plan::{Blueprint, Place, ServiceName};
 use tracing::info;
 
 use crate::key::{self, Key, KeyFile};
 use crate::planning::{self, Wanted};
 use crate::server::Failure;
-
-/// With so many zones, the ledger survives an intruder on one machine.
-const BYZANTINE_ZONES: usize = 4;
+use crate::tolerance::{description, regrouped, zones};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,14 +25,7 @@ pub(crate) fn ledger_dir(home: &Home) -> ServiceDir {
 pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> Result<KeyFile, Failure> {
     let (is_first, key) = (begun.is_none(), begun.unwrap_or_else(Key::fresh));
     let (dir, provider) = (ledger_dir(home), Places::new(home.clone()));
-    let zones: BTreeSet<_> = places.iter().map(|place| &place.zone).collect();
-    let text = description(zones.len() >= BYZANTINE_ZONES);
-    let wanted =
-        Wanted { client: Some(key.client().public()), ..Wanted::of(&text, &[smr_offer_state::NAME]) };
-    let planned = planning::plan(&wanted, None, &Vec::from_iter(places.iter().map(empty)));
-    let mut blueprint =
-        planned.map_err(|it| Failure::of(format!("cannot plan the ledger: {}", it.refusal)))?.blueprint;
-    planning::lift_limits(&mut blueprint);
+    let blueprint = first_plan(&key, &Vec::from_iter(places.iter().map(empty)))?;
     if is_first && let Some(place) = occupied_place(&blueprint, &provider).await {
         return Err(Failure::of(format!(
             "the place `{}` has the ledger of an offer already. To join it, name a copy of its {} with --join",
@@ -43,7 +33,7 @@ pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> 
             key::FILE
         )));
     }
-    let mut file = KeyFile { secret: key, ledger: None };
+    let mut file = KeyFile::new(key, None);
     file.write(home.path()).map_err(Failure::of)?;
     remove_unfinished(&dir, &provider, STOP_TIMEOUT).await.map_err(Failure::of)?;
     if !dir.path().exists() {
@@ -56,10 +46,24 @@ pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> 
     Ok(file)
 }
 
-/// The ledger as a service of the provider.
-pub(crate) fn spec(key: &Key, replicas: u16) -> Spec {
-    let description = key.seal(&description(usize::from(replicas) >= BYZANTINE_ZONES));
-    Spec { description, upload: None, millicores: None, memory_bytes: None }
+/// A new ledger, with the tolerance that the zones allow.
+pub(crate) fn first_plan(key: &Key, places: &[PlaceUse]) -> Result<Blueprint, Failure> {
+    let text = description(zones(places));
+    let wanted =
+        Wanted { client: Some(key.client().public()), ..Wanted::of(&text, &[smr_offer_state::NAME]) };
+    let planned = planning::plan(&wanted, None, places);
+    let mut blueprint =
+        planned.map_err(|it| Failure::of(format!("cannot plan the ledger: {}", it.refusal)))?.blueprint;
+    planning::lift_limits(&mut blueprint);
+    Ok(blueprint)
+}
+
+/// The ledger `old` at other places, for its rescue.
+///
+/// # Errors
+/// They have no room for its replicas.
+pub fn ledger_at(old: &Blueprint, places: &[Place]) -> Result<Blueprint, Refusal> {
+    regrouped(old, old.replicas.into(), &Vec::from_iter(places.iter().map(empty)))
 }
 
 /// A place as the ledger stores it, without replicas.
@@ -74,9 +78,7 @@ pub(crate) fn empty(place: &Place) -> PlaceUse {
     }
 }
 
-fn description(is_byzantine: bool) -> String {
-    let (name, against) = (smr_offer_state::NAME, if is_byzantine { "byzantine" } else { "crash" });
-    format!(
-        "name = {name:?}\n\n[application]\nbuiltin = {name:?}\n\n[wish]\nfaults = 1\nagainst = {against:?}\n"
-    )
+/// A place in [`smr_offer_state::commands::SetPlaces`].
+pub(crate) fn entry(PlaceUse { name, place, .. }: PlaceUse) -> (String, (Capacity, String)) {
+    (name, (place.capacity, place.definition))
 }

@@ -1,5 +1,7 @@
 //! `offer.key`: the one secret that the servers of an offer share, and the way to their ledger.
 
+mod stream;
+
 use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -27,12 +29,22 @@ pub(crate) struct KeyFile {
     pub(crate) secret: Key,
     /// `None` until the first server has created the ledger.
     pub(crate) ledger: Option<Descriptor>,
+    /// When a server has learnt that descriptor. Unlike the time of the file, a copy keeps it.
+    #[serde(default)]
+    pub(crate) since_ms: u64,
+    /// Keeps a plain start from founding an empty offer in place of an interrupted restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_being_restored: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Key(Digest);
 
 impl KeyFile {
+    pub(crate) fn new(secret: Key, ledger: Option<Descriptor>) -> KeyFile {
+        KeyFile { secret, ledger, since_ms: smr_node::clock().0, is_being_restored: false }
+    }
+
     pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, FileError> {
         let Some(bytes) = files::read_secret(path, FILE_BYTES_MAX)? else { return Ok(None) };
         // The error of the parser may quote the secret.
@@ -77,7 +89,7 @@ impl Key {
     pub(crate) fn seal(&self, value: &impl Serialize) -> Sealed {
         let mut bytes = compress_to_vec(&serde_json::to_vec(value).expect("plain data"), COMPRESSION);
         let nonce: [u8; NONCE_LEN] = *random().0.first_chunk().expect("a digest is longer");
-        self.cipher()
+        self.cipher("seal")
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes)
             .expect("a value is small");
         bytes.extend(nonce);
@@ -89,14 +101,16 @@ impl Key {
             let mut bytes = BASE64_STANDARD.decode(&sealed.0).ok()?;
             let (bytes, nonce) = bytes.split_last_chunk_mut()?;
             let plain =
-                self.cipher().open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), bytes);
+                self.cipher("seal").open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), bytes);
             serde_json::from_slice(&decompress_to_vec(plain.ok()?).ok()?).ok()
         };
         opened().ok_or_else(|| Reason::Unavailable.because("this server cannot read a value of the ledger"))
     }
 
-    fn cipher(&self) -> LessSafeKey {
-        LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &self.derived("seal")).expect("it has 32 bytes"))
+    fn cipher(&self, purpose: &str) -> LessSafeKey {
+        LessSafeKey::new(
+            UnboundKey::new(&CHACHA20_POLY1305, &self.derived(purpose)).expect("it has 32 bytes"),
+        )
     }
 
     fn derived(&self, purpose: &str) -> [u8; 32] {

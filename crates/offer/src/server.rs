@@ -119,7 +119,12 @@ impl Server {
         here: Blueprint,
         places: Vec<PlaceUse>,
     ) -> Result<Plan, Refusal> {
-        self.plan_again(&service.spec, move |wanted| planning::moved(wanted, &here, &places)).await
+        // The ledger may have grown since its description was stored.
+        let grown = service.is_ledger().then(|| crate::tolerance::spec(&self.key, here.replicas));
+        self.plan_again(grown.as_ref().unwrap_or(&service.spec), move |wanted| {
+            planning::moved(wanted, &here, &places)
+        })
+        .await
     }
 
     /// Plans a description that was accepted before. The controller checks whether its program may still

@@ -1,5 +1,6 @@
-//! Starts a server: it creates an offer, joins one, or continues.
+//! Starts a server: it creates an offer, joins or restores one, or continues.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::mem::discriminant;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -27,8 +28,9 @@ use crate::ledger::Ledger;
 use crate::machines::Machines;
 use crate::packages::Packages;
 use crate::peers::Peers;
+use crate::recovery::{Backups, restore, resumption};
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
-use crate::{api, machine, planning, upkeep};
+use crate::{api, machine, planning, tolerance, upkeep};
 
 const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
 
@@ -47,6 +49,9 @@ pub struct Config {
     pub grace: Duration,
     /// A copy of `offer.key`, for the first start of a further server.
     pub join: Option<PathBuf>,
+    pub backups: Option<Backups>,
+    /// Whether the offer to `join` is lost, and returns from its `backups`.
+    pub restores: bool,
     /// Where other servers reach this one. `None`: its address towards the ledger, with any port.
     pub peer_address: Option<SocketAddr>,
     pub interpreters: Vec<String>,
@@ -60,7 +65,7 @@ pub struct Started {
     pub url: String,
     /// A new token of the provider.
     pub token: Option<String>,
-    /// What this machine lacks, and what follows from that.
+    /// What this machine lacks, and what a restore or a rescue has lost.
     pub warnings: Vec<String>,
     server: Arc<Server>,
     listener: Listener,
@@ -96,16 +101,23 @@ async fn start(config: Config) -> Result<Started, Failure> {
     let (home, lock) = open(&config.dir)?;
     let this_machine = vec![Place::here(PlaceName::new("this-machine").expect("it is a name"))];
     let places = config.places.as_ref().unwrap_or(&this_machine);
-    let KeyFile { secret: key, ledger } = match key_file(&home, config.join.as_deref())? {
-        Some(file) if file.ledger.is_some() => file,
-        begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
-    };
+    let blobs = Arc::new(Blobs::open(home.path().join("blobs")).map_err(Failure::of)?);
+    let (stated, mut warnings) = (config.places.as_deref(), Vec::new());
+    if let Some((copy, backups)) =
+        config.join.as_ref().zip(config.backups.as_ref()).filter(|_| config.restores)
+    {
+        warnings = restore::restore(&home, &blobs, &backups.folder, read_copy(copy)?.secret, stated).await?;
+    }
+    let KeyFile { secret: key, ledger, .. } =
+        match key_file(&home, config.join.as_deref().filter(|_| !config.restores))? {
+            Some(file) if file.ledger.is_some() => file,
+            begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
+        };
     let descriptor = ledger.ok_or_else(|| Failure::of("the ledger has no key"))?;
     let peer_address = config.peer_address.unwrap_or((own_address(&descriptor), 0).into());
     let failed = |error| Failure::of(format!("cannot listen for other servers at {peer_address}: {error}"));
     let peer_listener = TcpListener::bind(peer_address).await.map_err(failed)?;
     let peer_address = peer_listener.local_addr().map_err(failed)?;
-    let blobs = Arc::new(Blobs::open(home.path().join("blobs")).map_err(Failure::of)?);
     let server = Arc::new(Server {
         ledger: Ledger::connect(descriptor, key.clone()).map_err(Failure::of)?,
         peers: Arc::new(Peers::new(key.channel(), blobs.clone())),
@@ -119,13 +131,14 @@ async fn start(config: Config) -> Result<Started, Failure> {
         key,
         blobs,
     });
-    let token = register(&server, places, config.places.is_some(), config.adds_token).await?;
+    let token = register(&server, places, stated.is_some(), config.adds_token, &mut warnings).await?;
     let known = server.ledger.call(ListPlaces { except: None }).await?;
-    let warnings = machine::warnings(&Vec::from_iter(known.iter().filter_map(planning::definition)));
+    warnings.extend(machine::warnings(&Vec::from_iter(known.iter().filter_map(planning::definition))));
     tokio::spawn(server.peers.clone().serve(peer_listener));
     let name = format!("{}:{}:{}", id(server.home.path())?, peer_address.ip(), server.home.path().display());
     let mut leadership = Leadership::new(server.clone(), name, peer_address.to_string());
     leadership.beat().await;
+    config.backups.map_or(Ok(()), |backups| backups.spawn(server.clone())).map_err(Failure::of)?;
     Ok(Started { url: listener.url(), token, warnings, server, listener, leadership, _lock: lock })
 }
 
@@ -135,8 +148,11 @@ async fn register(
     places: &[Place],
     are_stated: bool,
     adds_token: bool,
+    warnings: &mut Vec<String>,
 ) -> Result<Option<String>, Failure> {
     let (dir, provider) = (ledger_dir(&server.home), Name::provider());
+    // A rescue may have moved it.
+    upkeep::follow(server)?;
     let has_ended = |files: &Files| files.record.stopped || crate::server::runs_here(files);
     if Files::read(&dir)?.as_ref().is_some_and(has_ended)
         || server.ledger.call(ListPlaces { except: None }).await.is_err()
@@ -158,7 +174,7 @@ async fn register(
         let stored =
             files.stored(&dir, &smr_offer_state::NAME.parse().expect("it is a name"), &server.key)?;
         let (spec, (token, text)) =
-            (founding::spec(&server.key, files.record.blueprint.replicas), add_token());
+            (tolerance::spec(&server.key, files.record.blueprint.replicas), add_token());
         secret = server.ledger.call(Found { spec, stored, token }).await?.then_some(text);
     }
     let are_here = |places: &[Place]| places.iter().any(|place| place.kind == PlaceKind::Here);
@@ -174,10 +190,14 @@ async fn register(
             "an offer keeps its kind of places for good: `ssh`, `kubernetes`, or this machine",
         ));
     }
+    warnings.extend(resumption::resume(server, are_stated.then_some(places)).await?);
     if are_stated || known.is_empty() {
-        let places =
-            places.iter().map(founding::empty).map(|it| (it.name, (it.place.capacity, it.place.definition)));
-        server.ledger.act(provider.clone(), SetPlaces(places.collect())).await?;
+        // A drained place stays until its replicas have left, so a file need not list a lost machine.
+        let mut leaving = server.ledger.call(ListPlaces { except: None }).await?;
+        leaving.retain(|it| it.place.is_drained && it.taken.replicas > 0);
+        let mut all = BTreeMap::from_iter(leaving.into_iter().map(founding::entry));
+        all.extend(places.iter().map(founding::empty).map(founding::entry));
+        server.ledger.act(provider.clone(), SetPlaces(all)).await?;
     }
     if secret.is_none() && (adds_token || known.is_empty()) {
         let (token, text) = add_token();
@@ -215,22 +235,23 @@ fn open(dir: &Path) -> Result<(Home, File), Failure> {
 }
 
 /// The key file of this server. That is a copy of the one to `join` at its first start, and after the ledger
-/// was rescued under a new key.
+/// was rescued or restored.
 fn key_file(home: &Home, join: Option<&Path>) -> Result<Option<KeyFile>, Failure> {
     let dir = home.path();
     let own = KeyFile::read(&dir.join(key::FILE)).map_err(Failure::of)?;
+    if own.as_ref().is_some_and(|own| own.is_being_restored) {
+        return Err(Failure::of(format!(
+            "the restore into {} is unfinished; repeat its command",
+            dir.display()
+        )));
+    }
     let Some(path) = join else { return Ok(own) };
-    let joined = KeyFile::read(path).map_err(Failure::of)?.filter(|file| file.ledger.is_some());
-    let joined = joined
-        .ok_or_else(|| Failure::of(format!("{} is missing, or its offer has never run", path.display())))?;
-    let ledger = |file: &KeyFile| file.ledger.as_ref().map(|descriptor| descriptor.service);
+    let joined = read_copy(path)?;
     match own {
         Some(own) if own.secret.client().public() != joined.secret.client().public() => {
             Err(Failure::of(format!("{} belongs to another offer; name another --dir", dir.display())))
         }
-        Some(own) if ledger(&own) == ledger(&joined) || !is_newer(path, &dir.join(key::FILE)) => {
-            Ok(Some(own))
-        }
+        Some(own) if !is_replaced((&own, &dir.join(key::FILE)), (&joined, path)) => Ok(Some(own)),
         _ => {
             let _ = fs::remove_dir_all(ledger_dir(home).path());
             joined.write(dir).map(|()| Some(joined)).map_err(Failure::of)
@@ -238,10 +259,20 @@ fn key_file(home: &Home, join: Option<&Path>) -> Result<Option<KeyFile>, Failure
     }
 }
 
-/// A start script may still name the copy from before a rescue.
-fn is_newer(file: &Path, other: &Path) -> bool {
+fn read_copy(path: &Path) -> Result<KeyFile, Failure> {
+    let copy = KeyFile::read(path).map_err(Failure::of)?.filter(|file| file.ledger.is_some());
+    copy.ok_or_else(|| Failure::of(format!("{} is missing, or its offer has never run", path.display())))
+}
+
+/// A start script may still name the copy from before a rescue. Key files of release 0.3.0 have no time of
+/// their own.
+fn is_replaced((own, own_path): (&KeyFile, &Path), (copy, copy_path): (&KeyFile, &Path)) -> bool {
     let changed = |file: &Path| fs::metadata(file).and_then(|it| it.modified()).ok();
-    changed(file) > changed(other)
+    let service = |file: &KeyFile| file.ledger.as_ref().map(|descriptor| descriptor.service);
+    match (own.since_ms, copy.since_ms) {
+        (0, 0) => service(own) != service(copy) && changed(copy_path) > changed(own_path),
+        (own_ms, copy_ms) => own.ledger != copy.ledger && copy_ms > own_ms,
+    }
 }
 
 /// It distinguishes servers whose addresses and directories look alike, as in containers.

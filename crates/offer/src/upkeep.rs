@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use smr_cloud::adopt::adopt;
 use smr_cloud::{DeployError, DeployOptions, Places, ProgramSource, RecordStore, deploy, health};
 use smr_offer_state::commands::{Blobs, Find};
-use smr_offer_state::{Name, Sealed};
+use smr_offer_state::{Name, Sealed, Service, Sha256};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::founding::ledger_dir;
+use crate::growth;
 use crate::key::KeyFile;
 use crate::server::{Failure, Server};
 use crate::sweep;
@@ -26,14 +27,14 @@ const REVIVE_AFTER: Duration = Duration::from_secs(20);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(server: &Server) {
-    let (mut copied, mut swept) = (None, None::<Instant>);
+    let (mut copied, mut grown, mut swept) = (None, None, None::<Instant>);
     loop {
         if swept.is_none_or(|swept| swept.elapsed() > SWEEP_EVERY) {
             swept = Some(Instant::now());
             smr_cloud::forget_verdicts(&server.home);
         }
         let done = match server.contact().is_within(REVIVE_AFTER) {
-            true => keep_up(server, &mut copied).await,
+            true => keep_up(server, &mut copied, &mut grown).await,
             false => revive(server).await,
         };
         done.unwrap_or_else(|error| warn!(%error, "the upkeep fails"));
@@ -61,20 +62,23 @@ pub(crate) async fn revive(server: &Server) -> Result<(), Failure> {
 }
 
 /// `copied` has the files of the ledger that this server has written last.
-async fn keep_up(server: &Server, copied: &mut Option<Sealed>) -> Result<(), Failure> {
-    let find =
-        Find { customer: Name::provider(), name: smr_offer_state::NAME.parse().expect("it is a name") };
-    let ledger =
-        server.ledger.call(find).await?.ok_or_else(|| Failure::of("the ledger does not list itself"))?;
+async fn keep_up(
+    server: &Server,
+    copied: &mut Option<Sealed>,
+    grown: &mut Option<Instant>,
+) -> Result<(), Failure> {
+    let ledger = itself(server).await?;
     let files = ledger.stored.as_ref().map(|stored| stored.files.clone());
     if !server.contact().leads && files != *copied && server.restore(&ledger).await? {
         *copied = files;
     }
     follow(server)?;
-    let mut named = BTreeSet::new();
-    while let page @ [_, ..] = &server.ledger.call(Blobs { after: named.last().cloned() }).await?[..] {
-        named.extend(page.iter().cloned());
+    if server.contact().leads {
+        growth::tick(server, &ledger, grown)
+            .await
+            .unwrap_or_else(|error| warn!(%error, "the ledger cannot grow"));
     }
+    let named = named_blobs(server).await?;
     for name in &named {
         server.peers.fetch(name).await;
     }
@@ -82,15 +86,30 @@ async fn keep_up(server: &Server, copied: &mut Option<Sealed>) -> Result<(), Fai
     sweep::home(server).await
 }
 
+/// The ledger as one of its services.
+pub(crate) async fn itself(server: &Server) -> Result<Service, Failure> {
+    let find =
+        Find { customer: Name::provider(), name: smr_offer_state::NAME.parse().expect("it is a name") };
+    server.ledger.call(find).await?.ok_or_else(|| Failure::of("the ledger does not list itself"))
+}
+
+pub(crate) async fn named_blobs(server: &Server) -> Result<BTreeSet<Sha256>, Failure> {
+    let mut named = BTreeSet::new();
+    while let page @ [_, ..] = &server.ledger.call(Blobs { after: named.last().cloned() }).await?[..] {
+        named.extend(page.iter().cloned());
+    }
+    Ok(named)
+}
+
 /// Follows the ledger to other endpoints, also in the file with which servers join.
-fn follow(server: &Server) -> Result<(), Failure> {
+pub(crate) fn follow(server: &Server) -> Result<(), Failure> {
     let ledger = ledger_dir(&server.home).record().map_err(Failure::of)?.and_then(|record| record.descriptor);
     if ledger
         .as_ref()
         .map_or(Ok(false), |descriptor| server.ledger.follow(descriptor))
         .map_err(Failure::of)?
     {
-        KeyFile { secret: server.key.clone(), ledger }.write(server.home.path()).map_err(Failure::of)?;
+        KeyFile::new(server.key.clone(), ledger).write(server.home.path()).map_err(Failure::of)?;
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Work on a whole place, without the record or the key of a service: a probe, and the removal of leftovers.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
 use smr_plan::{Place, PlaceKind, ServiceName};
@@ -40,6 +42,20 @@ pub async fn probe(place: &Place) -> Probe {
         ProviderError::Site { why, .. } => Probe::Silent(why),
         error => Probe::Silent(error.to_string()),
     })
+}
+
+/// The services whose agents have files at a place of an offer.
+///
+/// # Errors
+/// The place does not answer.
+pub async fn services_at(place: &Place) -> Result<BTreeSet<ServiceName>, ProviderError> {
+    let (agents, prefix) = match &place.kind {
+        PlaceKind::Ssh(target) => (Machine::new(place, target.clone()).agents().await?, "smrcloud-"),
+        PlaceKind::Kubernetes(cluster) => (Pods::new(place, cluster).agents().await?, ""),
+        PlaceKind::Here | PlaceKind::Docker(_) => return Ok(BTreeSet::new()),
+    };
+    let service = |agent: &String| ServiceName::new(agent.strip_prefix(prefix)?.rsplitn(3, '-').nth(2)?).ok();
+    Ok(agents.iter().filter_map(service).collect())
 }
 
 /// Stops and erases the agents with these traces at a place of an offer. Returns their names.

@@ -42,6 +42,7 @@ use crate::state::recovery::OpenRecovery;
 use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
+pub use self::original::find as find_original;
 pub use crate::recovery::backup::file::{Backup, BadBackup};
 pub use crate::recovery::backup::program::Build;
 pub use crate::recovery::placement::{Contradiction, at_places_of};

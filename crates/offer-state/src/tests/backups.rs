@@ -30,3 +30,47 @@ fn the_backup_of_a_removed_service_stays_for_seven_days_whatever_its_successor_d
     });
     assert_eq!(kept, [(6, true), (5, false)]);
 }
+
+#[test]
+fn a_change_and_the_end_of_an_operation_move_the_mark_and_a_backup_does_not() {
+    let mut world = World::new();
+    let first = world.call(GetMark);
+    world.act("ann", Note("read a log".into())).unwrap();
+    world.call(NoteBackup { age_ms: 5 }).unwrap();
+    assert_eq!((world.call(GetMark), world.ledger.backed_up_ms), (first, Some(DAY_MS - 5)));
+    world.ask_for("ann", "shop", &[]).unwrap();
+    let second = world.call(GetMark);
+    world.finish("ann", "shop", false);
+    assert!(first != second && ![first, second].contains(&world.call(GetMark)));
+}
+
+#[test]
+fn no_restore_of_a_backup_uses_an_id_or_an_epoch_again() {
+    let mut world = World::new();
+    let backup = world.ledger.clone();
+    let mut last = (world.ask_for("ann", "shop", &[]).unwrap(), Some(1));
+    for _ in 0..2 {
+        (world.ledger, world.now_ms) = (backup.clone(), world.now_ms + 1000);
+        world.call(Resume).unwrap();
+        let next = (world.ask_for("ann", "shop", &[]).unwrap(), world.beat("second", None).epoch);
+        assert!(next.0 > last.0 && next.1 > last.1, "{next:?} after {last:?}");
+        last = next;
+    }
+}
+
+#[test]
+fn a_restored_ledger_repeats_no_operation_and_keeps_a_service_that_may_have_been_completed() {
+    let mut world = World::new();
+    world.apply("ann", "old", &[]).unwrap();
+    let id = world.submit("ann", "old", REMOVE, None).unwrap();
+    let [begun, waiting] = ["begun", "waiting"].map(|service| world.ask_for("bob", service, &[]).unwrap());
+    world.call(Fenced { epoch: 1, write: Store(begun, stored(&[])) }).unwrap();
+    world.call(Fenced { epoch: 1, write: AddTraces(waiting, [Trace(String::new())].into()) }).unwrap();
+    world.call(Resume).unwrap();
+    assert!(world.ledger.leftovers.due.is_empty());
+    assert!(world.beat("second", None).duties.iter().all(|duty| duty.operation.is_none()));
+    assert_eq!(world.call(FindOperation { customer: name("ann"), id }).unwrap().phase, Phase::Failed);
+    let states = [("ann", "old"), ("bob", "begun"), ("bob", "waiting")]
+        .map(|(customer, service)| world.find(customer, service).map(|it| it.state()));
+    assert_eq!(states, [Some(State::Running), Some(State::Running), None]);
+}

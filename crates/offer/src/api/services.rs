@@ -27,6 +27,12 @@ pub(super) async fn get_service(
         let obstacle = service.status.and_then(|status| status.obstacle);
         service.status = Some(Status { obstacle, ..status });
     }
+    if service.is_ledger()
+        && let Some(risk) = crate::growth::risk(&call.server, &service).await?
+        && let Some(status) = &mut service.status
+    {
+        status.risks.push(risk);
+    }
     let details = Details {
         service: Summary::of(&service),
         hour: service.meter.hour.intervals(),

@@ -1,6 +1,7 @@
 //! `smrcloud rescue`: reports what is left of a service that lost more replicas than it survives, and
 //! continues it after a confirmation.
 
+mod ledger;
 mod running;
 
 use std::path::{Path, PathBuf};
@@ -55,7 +56,8 @@ pub(crate) struct Rescue {
     /// Make a new service key, though enough shares of the old one are left.
     #[arg(long)]
     pub(super) new_key: bool,
-    /// Continue at the places of this description, instead of the previous ones.
+    /// Continue at the places of this description, instead of the previous ones. The ledger of an offer also
+    /// takes a file of places.
     #[arg(long, value_name = "DESCRIPTION")]
     pub(super) to: Option<PathBuf>,
     /// Only check the statement in this file, by which a rescued service names its new key.
@@ -89,12 +91,16 @@ impl Rescue {
         let (home, provider, runtime) =
             (services::home()?, transfer_words::places(output)?, services::runtime()?);
         let base = std::env::current_dir().map_err(Trouble::new)?;
+        let is_ledger = ledger::is_it(&record.blueprint);
         let options = DeployOptions {
-            is_supervised: true,
+            is_supervised: !is_ledger,
             environment: Some(record.environment),
             ..services::options(base)?
         };
-        let at_places = |file| plan::for_recovery(file, plan::read(file)?, &record.blueprint, output);
+        let at_places = |file| match is_ledger {
+            true => ledger::at_places(file, &record.blueprint),
+            false => plan::for_recovery(file, plan::read(file)?, &record.blueprint, output),
+        };
         let mut choices = rescue::choices(&self.request(), self.to.as_deref().map(at_places).transpose()?);
         let follower = &Terminal::new(output);
         let on = Service {
@@ -147,7 +153,9 @@ impl Rescue {
             return Err(interrupted());
         }
         let done = runtime.block_on(rescue::complete(&on, examined))?;
-        if !supervise::runs(&service)? {
+        if is_ledger {
+            output.note(ledger::NEXT);
+        } else if !supervise::runs(&service)? {
             supervise::start(&service, home.path(), &options.machine.tpm)?;
         }
         show(&done.answer(&on), Mode::Change, output)

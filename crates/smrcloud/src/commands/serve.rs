@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
-use smr_offer::{Config, Index, Packages, Security, Started};
+use smr_offer::{Backups, Config, Index, Packages, Security, Started};
 use smr_plan::Place;
 use smr_plan::description::parse_places;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
@@ -27,6 +27,9 @@ const PLACES_BYTES_MAX: usize = 64 << 10;
 const GRACE: Quantity =
     Quantity { kind: Kind::Duration, bare: None, range: 30 * SECOND_MS..=365 * DAY_MS, example: "10m" };
 const URL_BYTES_MAX: usize = 16 << 10;
+
+const BACKUP_EVERY: Quantity =
+    Quantity { kind: Kind::Duration, bare: None, range: SECOND_MS..=DAY_MS, example: "15m" };
 
 #[derive(Args)]
 pub(crate) struct Serve {
@@ -47,6 +50,15 @@ pub(crate) struct Serve {
     /// Be a further server of the offer, with a copy of `offer.key` from the directory of another one.
     #[arg(long, value_name = "FILE")]
     join: Option<PathBuf>,
+    /// Back up the offer into this folder, which has to exist and to outlast the servers.
+    #[arg(long, value_name = "FOLDER")]
+    backups: Option<PathBuf>,
+    /// The longest time between two backups. One also follows each change.
+    #[arg(long, value_name = "DURATION", default_value = "15m", requires = "backups", value_parser = duration(BACKUP_EVERY))]
+    backup_every: Duration,
+    /// First restore the offer from its --backups, with any copy of `offer.key` in --join.
+    #[arg(long, requires_all = ["backups", "join"])]
+    restore: bool,
     /// Where the other servers reach this one. The default is a free port.
     #[arg(long, value_name = "ADDRESS")]
     peer_address: Option<SocketAddr>,
@@ -98,6 +110,8 @@ impl Serve {
             grace: self.grace,
             listen: self.listen,
             join: self.join,
+            backups: self.backups.map(|folder| Backups { folder, every: self.backup_every }),
+            restores: self.restore,
             peer_address: self.peer_address,
             interpreters: self.interpreters,
             packages: Packages {

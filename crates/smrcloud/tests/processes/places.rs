@@ -5,6 +5,7 @@ mod calibration;
 mod comparison;
 mod confined;
 mod cores;
+mod disaster;
 mod distance;
 mod drill;
 mod offer;

@@ -27,7 +27,7 @@ use crate::state::record::Record;
 const WELCOME_BYTES_MAX: usize = 64 << 10;
 
 /// An address at which a replica of the service in `record` answers. It may have moved to the `new` places.
-pub(super) async fn find(record: &Record, new: &[Place]) -> Option<String> {
+pub async fn find(record: &Record, new: &[Place]) -> Option<String> {
     let descriptor = record.descriptor.as_ref()?;
     let members = record.replicas.iter().filter_map(|kept| Some(kept.public.as_ref()?.channel));
     let members: &[PublicKey] = &members.collect::<Vec<_>>();

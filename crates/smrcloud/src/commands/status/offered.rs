@@ -3,7 +3,7 @@
 use serde_json::json;
 use smr_admin::Answer;
 use smr_cloud::Verdict;
-use smr_offer::documents::Details;
+use smr_offer::documents::{Details, LEDGER_RISK};
 use smr_offer_state::commands::Summary;
 use smr_offer_state::{Promise, Replica, Room, State, Status};
 use smr_text::layout::{fitted, table};
@@ -64,7 +64,9 @@ fn remarks(Details { service, status, .. }: &Details) -> String {
     let operation = service.operation.map(|id| format!("The operation {id} is under way."));
     let obstacle = status.as_ref().and_then(|status| status.obstacle.as_ref());
     let obstacle = obstacle.map(|why| format!("The provider drains one of its places, but {why}."));
-    fitted(&Vec::from_iter([reserved].into_iter().chain(operation).chain(obstacle)).join("\n"))
+    let risk = status.iter().flat_map(|status| &status.risks).find(|risk| risk.kind == LEDGER_RISK);
+    let risk = risk.map(|risk| format!("{} {}", risk.cause, risk.cure));
+    fitted(&Vec::from_iter([reserved].into_iter().chain(operation).chain(obstacle).chain(risk)).join("\n"))
 }
 
 fn words(Details { service, status, .. }: &Details) -> String {
@@ -96,7 +98,8 @@ fn words(Details { service, status, .. }: &Details) -> String {
         (!status.promises.is_empty())
             .then(|| table(["promise", "verdict", ""], status.promises.iter().map(promise))),
     ];
-    let risks = status.risks.iter().map(|risk| fitted(&format!("{} {}", risk.cause, risk.cure)));
+    let risks = status.risks.iter().filter(|risk| risk.kind != LEDGER_RISK);
+    let risks = risks.map(|risk| fitted(&format!("{} {}", risk.cause, risk.cure)));
     parts.into_iter().flatten().chain(risks).collect::<Vec<_>>().join("\n\n")
 }
 
