@@ -25,6 +25,8 @@ pub enum Work {
     },
     /// Creates the service with the state and the program of this backup.
     Restore(Sha256),
+    /// Creates the service of its plan with the state of this uploaded backup. No other part of it is used.
+    RestoreUpload(Sha256),
     /// Takes the replicas to the places of its plan.
     Move,
     /// A `Move` of a stopped service, which runs only meanwhile.
@@ -171,8 +173,11 @@ impl Work {
 
     /// Whether it has a point at which it can stop. A move is the provider's work.
     pub(crate) fn can_be_cancelled(&self) -> bool {
-        use Work::{Apply, Replace, Request, Restore, Rollback, Start};
-        matches!(self.effect(), Apply { .. } | Restore(_) | Rollback(_) | Replace(_) | Start | Request { .. })
+        use Work::{Apply, Replace, Request, Restore, RestoreUpload, Rollback, Start};
+        matches!(
+            self.effect(),
+            Apply { .. } | Restore(_) | RestoreUpload(_) | Rollback(_) | Replace(_) | Start | Request { .. }
+        )
     }
 
     /// The work that changes the service in the same way. A dry run stays as it is.
@@ -190,7 +195,7 @@ impl Work {
         match self.effect() {
             Work::Apply { .. } => "apply",
             Work::Release(..) => "rehearse",
-            Work::Restore(_) => "restore",
+            Work::Restore(_) | Work::RestoreUpload(_) => "restore",
             Work::Move | Work::MoveStopped => "move",
             Work::Rollback(_) => "rollback",
             Work::Replace(_) => "replace",

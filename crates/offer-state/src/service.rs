@@ -183,7 +183,7 @@ impl Service {
     pub(crate) fn blobs(&self) -> impl Iterator<Item = &Sha256> {
         let uploads = self.spec.upload.iter().chain(self.plan().and_then(|plan| plan.spec.upload.as_ref()));
         let backup = self.open.iter().filter_map(|open| match &open.work {
-            Work::Restore(backup) => Some(backup),
+            Work::Restore(backup) | Work::RestoreUpload(backup) => Some(backup),
             _ => None,
         });
         uploads.chain(backup).chain(self.stored.iter().flat_map(|stored| &stored.programs))

@@ -177,7 +177,12 @@ impl Controller {
         self.report().await;
         if matches!(
             open.work.effect(),
-            Work::Apply { .. } | Work::Restore(_) | Work::Start | Work::Rollback(_) | Work::Request { .. }
+            Work::Apply { .. }
+                | Work::Restore(_)
+                | Work::RestoreUpload(_)
+                | Work::Start
+                | Work::Rollback(_)
+                | Work::Request { .. }
         ) {
             self.spread_programs().await?;
         }

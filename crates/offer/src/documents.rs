@@ -32,6 +32,9 @@ pub struct Submission {
     /// The application: a folder as a tar archive, an image archive, or a Rust program. None if it is built
     /// in.
     pub upload: Option<Sha256>,
+    /// An uploaded backup, with whose state a new service begins. The program in it is not used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Sha256>,
     /// The processor limit of each replica, in thousandths of a core. The default is what `load` needs, at
     /// least 500.
     #[schemars(range(min = *MILLICORES.start(), max = *MILLICORES.end()))]

@@ -100,8 +100,9 @@ pub(crate) fn internal_name(service: &Service) -> ServiceName {
     ServiceName::new(&name).expect("it is a name")
 }
 
-/// The id of a customer's service, from its [internal name](internal_name).
-pub(crate) fn id_in(name: &ServiceName) -> Option<u64> {
+/// The id of a customer's service, from its name on the provider's machines.
+#[must_use]
+pub fn id_in(name: &ServiceName) -> Option<u64> {
     name.as_str().strip_prefix("service-")?.parse().ok()
 }
 

@@ -42,6 +42,7 @@ mod views;
 
 pub use api::listener::Security;
 pub use api::local::Console;
+pub use files::id_in;
 pub use founding::ledger_at;
 pub use packages::{Index, Packages};
 pub use recovery::Backups;

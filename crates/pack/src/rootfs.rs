@@ -72,7 +72,14 @@ pub(crate) fn draft(archive: impl Read, mismatch: Mismatch) -> io::Result<Draft>
         root.insert(&folder, Entry::Folder)?;
     }
     let manifest = Manifest::Command(Box::new(line));
-    Ok(Draft { manifest, files: Archive::default(), packages: packages(root), warnings: verifier.warnings })
+    Ok(Draft {
+        manifest,
+        files: Archive::default(),
+        packages: archive_of(
+            root.entries.into_iter().map(|(path, entry)| (Path::new(ROOT).join(path), entry)),
+        ),
+        warnings: verifier.warnings,
+    })
 }
 
 /// The configuration and the layers in the format of Docker.
@@ -119,10 +126,9 @@ fn line(image: &Value, dir: PathBuf) -> io::Result<CommandLine> {
 }
 
 /// A file with several names is stored once. Otherwise hard links would multiply the bytes.
-fn packages(root: Tree) -> Archive {
+pub(crate) fn archive_of(entries: impl Iterator<Item = (PathBuf, Entry)>) -> Archive {
     let mut names = BTreeMap::new();
-    Archive::of(root.entries.into_iter().map(|(path, entry)| {
-        let name = Path::new(ROOT).join(path);
+    Archive::of(entries.map(|(name, entry)| {
         let Entry::Part(part, _) = &entry else { return (name, entry) };
         let first = names.entry(part.start).or_insert_with(|| name.clone());
         if *first == name { (name, entry) } else { (name, Entry::HardLink(first.clone())) }
@@ -133,7 +139,7 @@ fn runs_here(platform: &Value) -> bool {
     platform["os"] == "linux" && platform["architecture"] == architecture()
 }
 
-fn architecture() -> &'static str {
+pub(crate) fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

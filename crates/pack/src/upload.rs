@@ -10,6 +10,8 @@
 //! Only the customer's machine searches for packages. A search on the server would follow links, `.pth` files
 //! and class paths to the files of the provider.
 
+mod packed;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{OpenOptionsExt, symlink};

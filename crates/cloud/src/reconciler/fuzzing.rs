@@ -79,7 +79,7 @@ impl Described {
     ) -> Result<Vec<String>, DeployError> {
         let is_known = matches!(blueprint.application, Application::Builtin(_))
             || !options.program.packs().is_empty()
-            || options.initial.is_some();
+            || (options.initial.is_some() && !options.is_foreign);
         if is_known || blueprint.fuzz == Fuzzing::Off {
             return Ok(Vec::new());
         }

@@ -33,6 +33,8 @@ pub struct DeployOptions {
     pub rehearsal: Duration,
     /// The state with which the application of a new service begins. `None`: with its own.
     pub initial: Option<InitialState>,
+    /// Whether that state comes from elsewhere, so that its program is fuzzed like a new one.
+    pub is_foreign: bool,
     /// Whether the files of the service were just made from a backup. If it fails before a replica serves,
     /// the name becomes free again.
     pub is_restored: bool,
@@ -148,6 +150,7 @@ impl DeployOptions {
             timeout: Duration::from_secs(120),
             rehearsal: Duration::from_secs(30),
             initial: None,
+            is_foreign: false,
             is_restored: false,
         }
     }

@@ -188,7 +188,8 @@ impl Write for Finish {
             service.spec.upload = None;
         }
         if outcome.error.is_none()
-            && let (Work::Apply { .. } | Work::Restore(_), Some(plan)) = (open.work.effect(), open.plan)
+            && let (Work::Apply { .. } | Work::Restore(_) | Work::RestoreUpload(_), Some(plan)) =
+                (open.work.effect(), open.plan)
         {
             (service.spec, service.is_created) = (plan.spec, true);
         }

@@ -145,7 +145,8 @@ impl Submit {
             own.uploads.contains_key(file)
                 || ledger.services_of(customer).any(|service| service.spec.upload.as_ref() == Some(file))
         };
-        if let Some(file) = spec.upload.as_ref().filter(|file| !is_own(file)) {
+        let backup = if let Work::RestoreUpload(file) = &self.work { Some(file) } else { None };
+        if let Some(file) = spec.upload.iter().chain(backup).find(|file| !is_own(file)) {
             return Err(
                 Reason::Conflict.because(format!("there is no upload {file}; one expires after an hour"))
             );
@@ -166,7 +167,7 @@ impl Submit {
             ));
         }
         match (self.work.effect(), service.state()) {
-            (Work::Restore(_), _) => {
+            (Work::Restore(_) | Work::RestoreUpload(_), _) => {
                 Err(format!("there is a service {name} already; restore under another name"))
             }
             (Work::Move | Work::Replace(_) | Work::Start, State::Running) => Ok(()),

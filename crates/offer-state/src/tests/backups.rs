@@ -74,3 +74,21 @@ fn a_restored_ledger_repeats_no_operation_and_keeps_a_service_that_may_have_been
         .map(|(customer, service)| world.find(customer, service).map(|it| it.state()));
     assert_eq!(states, [Some(State::Running), Some(State::Running), None]);
 }
+
+#[test]
+fn an_uploaded_backup_makes_only_a_new_service_of_its_customer_within_the_quota() {
+    let mut world = World::new();
+    world.act("ann", AddUpload(digest(1), 1)).unwrap();
+    world.apply("ann", "shop", &[]).unwrap();
+    let asked = [("bob", "copy", 1), ("ann", "shop", 1), ("ann", "copy", 4000), ("ann", "copy", 1)];
+    let refusals = asked.map(|(customer, service, millicores)| {
+        let plan = Plan {
+            spec: spec(None),
+            blueprint: Sealed(String::new()),
+            footprint: footprint(&[("a", millicores)]),
+            note: None,
+        };
+        world.submit(customer, service, Work::RestoreUpload(digest(1)), Some(plan)).err()
+    });
+    assert_eq!(refusals, [Some(Reason::Conflict), Some(Reason::Conflict), Some(Reason::OverQuota), None]);
+}

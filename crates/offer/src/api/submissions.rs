@@ -53,6 +53,9 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
                     plan.name
                 ));
             }
+            _ if submission.backup.is_some() && submission.dry_run => {
+                return conflict("a restore has no dry run".to_owned());
+            }
             (_, None) if !is_builtin => {
                 return conflict("the application needs an `upload`, also after a rollback; on the command line, name its description".to_owned());
             }
@@ -69,8 +72,9 @@ pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Res
             reverses_migrations: submission.reverse_migrations,
         };
         let choices = ReleaseChoices { accepts_unknown_collections: submission.accept_unknown_collections, parks_timers: submission.park_timers, is_dry_run: submission.dry_run };
+        let work = submission.backup.clone().map_or(work.with(choices), Work::RestoreUpload);
         let plan = smr_offer_state::Plan { note, ..call.server.sealed_plan(spec, &blueprint) };
-        Ok((work.with(choices), Some(plan)))
+        Ok((work, Some(plan)))
     })
     .await
 }

@@ -8,13 +8,15 @@ use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::operations::restore::Restore;
 use smr_admin::{Operation, Service as Target};
+use smr_cloud::DeployOptions;
 use smr_cloud::restore::{Backup, with_program};
 use smr_offer_state::{Open, Outcome, Service, Sha256};
 use smr_pack::upload;
 use smr_plan::{Application, Blueprint};
+use tokio::task::spawn_blocking;
 
 use super::Controller;
-use crate::planning::{IMAGE_FILE, PROGRAM_FILE};
+use crate::planning::{IMAGE_FILE, PROGRAM_FILE, footprint};
 use crate::server::Failure;
 
 impl Controller {
@@ -58,9 +60,27 @@ impl Controller {
         let (backup, builds) = Backup::read_with_program(Path::new("the backup"), file, &self.server.home)
             .map_err(Failure::of)?;
         let options = &with_program(&backup, &builds, blueprint, on.options.clone());
-        let options =
-            Restore { backup, blueprint, passphrase: None }.begin(&Target { options, ..*on }).await?;
-        Ok(Apply { blueprint, allows_less: false }.run(&Target { options: &options, ..*on }).await?.into())
+        create_from(backup, blueprint, &Target { options, ..*on }).await
+    }
+
+    /// A customer may have written each byte of the file, also the `smrcloud` in its pack. So only the state
+    /// is used. The program is an ordinary upload, and the blueprint an ordinary plan.
+    pub(super) async fn restore_upload(
+        &self,
+        name: &Sha256,
+        blueprint: &Blueprint,
+        on: &Target<'_>,
+    ) -> Result<Outcome, Failure> {
+        on.follower.say("reading the backup");
+        let (file, bytes_max) = (self.open_blob(name).await?, footprint(blueprint).state_bytes);
+        let read = spawn_blocking(move || Backup::read_within(Path::new("the backup"), file, bytes_max));
+        let backup = read.await.map_err(Failure::of)?.map_err(Failure::of)?;
+        let pair = [&backup.record().blueprint.application, &blueprint.application];
+        if pair[0] != pair[1] && pair.iter().any(|it| matches!(it, Application::Builtin(_))) {
+            return Err(Failure::of("the backup is of another application than the description"));
+        }
+        let options = &DeployOptions { is_foreign: true, ..on.options.clone() };
+        create_from(backup, blueprint, &Target { options, ..*on }).await
     }
 
     /// No client has got the descriptor of an unfinished service, so none has stored anything in it.
@@ -73,4 +93,9 @@ impl Controller {
         File::open(self.server.blobs.path(name))
             .map_err(|_| Failure::of(format!("no server that runs has the file {name}")))
     }
+}
+
+async fn create_from(backup: Backup, blueprint: &Blueprint, on: &Target<'_>) -> Result<Outcome, Failure> {
+    let options = &Restore { backup, blueprint, passphrase: None }.begin(on).await?;
+    Ok(Apply { blueprint, allows_less: false }.run(&Target { options, ..*on }).await?.into())
 }

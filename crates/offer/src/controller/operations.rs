@@ -102,6 +102,11 @@ impl Controller {
                 }
             }
             Work::Restore(file) => self.restore(file, &plan()?, on).await,
+            Work::RestoreUpload(file) => {
+                let blueprint = &plan()?;
+                self.prepare(service, open, blueprint, on).await?;
+                self.restore_upload(file, blueprint, on).await
+            }
             Work::Move => Ok(Wish::Group(Box::new(plan()?)).run(on).await?.into()),
             Work::MoveStopped => self.move_stopped(&plan()?, on).await,
             Work::Start => {

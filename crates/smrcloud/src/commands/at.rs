@@ -2,6 +2,7 @@
 
 mod admission;
 mod recovery;
+mod restoration;
 mod submission;
 
 use std::process::ExitCode;

@@ -25,7 +25,8 @@ const TWINS: &str = "the restored service has the keys of the old one. Never sta
 pub(crate) struct Restore {
     /// The file that `smrcloud backup` wrote, or a pipe with it; `-` is standard input.
     pub(super) file: PathBuf,
-    /// Restore onto the places of this description, instead of this machine.
+    /// Restore onto the places of this description, instead of this machine. With --at, its wishes and its
+    /// application replace those of the backup.
     #[arg(long, value_name = "DESCRIPTION")]
     pub(super) to: Option<PathBuf>,
     /// Another name for the service.
@@ -40,10 +41,13 @@ pub(crate) struct Restore {
     /// Run this program instead of the one in the backup.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) size: super::size::Size,
 }
 
 impl Restore {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        self.size.check_unused()?;
         let home = services::home()?;
         let described = self.to.as_deref().map(plan::read).transpose()?;
         let file = input::open(&self.file).map_err(Trouble::new)?;

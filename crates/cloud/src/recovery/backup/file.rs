@@ -45,6 +45,13 @@ const DIGEST_BYTES: usize = 32;
 /// Most bytes of a part.
 const PART_BYTES_MAX: usize = 64 << 20;
 
+/// The memory for a stranger's file: for the sessions and replies beside its state, and in all.
+const SYSTEM_BYTES_MAX: u64 = 256 << 20;
+const MEMORY_BYTES_MAX: u64 = 2 << 30;
+
+/// An empty chunk takes four bytes in the file, and about so many in memory.
+const CHUNK_OVERHEAD_BYTES: u64 = 256;
+
 /// The part of a backup that people can read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Contents {
@@ -206,7 +213,19 @@ impl Backup {
     /// # Errors
     /// The file is damaged, is no backup, or was written by a later version.
     pub fn read(path: &Path, file: impl Read) -> Result<Backup, BadBackup> {
-        Ok(Backup::read_into(path, file, None)?.0)
+        Ok(Backup::read_into(path, file, None, u64::MAX)?.0)
+    }
+
+    /// As [`Backup::read`], for the file of a stranger. The limit also bounds the memory that reading takes.
+    ///
+    /// # Errors
+    /// The same, or the state is larger.
+    pub fn read_within(path: &Path, file: impl Read, state_bytes_max: u64) -> Result<Backup, BadBackup> {
+        let memory_bytes = state_bytes_max.saturating_mul(2).saturating_add(SYSTEM_BYTES_MAX);
+        let backup = Backup::read_into(path, file, None, memory_bytes.min(MEMORY_BYTES_MAX))?.0;
+        (backup.state_bytes() <= state_bytes_max)
+            .then_some(backup)
+            .ok_or_else(|| BadBackup::TooLarge { path: path.to_owned() })
     }
 
     /// As [`Backup::read`], with the builds of the program, which take room on the disk of `home` until they
@@ -219,20 +238,22 @@ impl Backup {
         file: impl Read,
         home: &Home,
     ) -> Result<(Backup, Vec<Build>), BadBackup> {
-        Backup::read_into(path, file, Some(&home.path().join("restoring")))
+        Backup::read_into(path, file, Some(&home.path().join("restoring")), u64::MAX)
     }
 
     fn read_into(
         path: &Path,
         file: impl Read,
         dir: Option<&Path>,
+        memory_bytes: u64,
     ) -> Result<(Backup, Vec<Build>), BadBackup> {
         let mut file = Digesting::new(BufReader::new(file));
         let form = read_form(path, &mut file)?;
         let damaged = |what| BadBackup::Damaged { path: path.to_owned(), what };
-        read(file, form, dir).map_err(|error| match error.kind() {
+        read(file, form, dir, memory_bytes).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => damaged(error.to_string()),
             io::ErrorKind::UnexpectedEof => damaged("it ends within a part".to_owned()),
+            io::ErrorKind::OutOfMemory => BadBackup::TooLarge { path: path.to_owned() },
             io::ErrorKind::StorageFull => FileError::io(dir.unwrap_or(path), error).into(),
             _ => FileError::io(path, error).into(),
         })
@@ -249,6 +270,11 @@ impl Backup {
     pub fn administrator(&self, passphrase: &str) -> Result<Option<Zeroizing<[u8; 32]>>, KeyError> {
         let keys = self.keys.as_ref().map(|keys| keys.open(passphrase)).transpose()?;
         Ok(keys.and_then(|keys| keys.administrator[..].try_into().ok()).map(Zeroizing::new))
+    }
+
+    /// Of the application's state.
+    pub fn state_bytes(&self) -> u64 {
+        self.application.iter().map(|chunk| chunk.bytes().len() as u64).sum()
     }
 
     pub fn record(&self) -> &Record {
@@ -287,24 +313,34 @@ fn check_digest(Digesting { file, digest, .. }: Digesting<impl Read>) -> io::Res
     }
 }
 
-fn read_sections(file: &mut impl Read) -> io::Result<Vec<Section>> {
+fn read_sections(file: &mut impl Read, mut memory_bytes: u64) -> io::Result<Vec<Section>> {
     let mut sections = Vec::new();
     for _ in 0..read_number(file)? {
         let chunks = read_number(file)? as usize;
         if !(1..=SECTION_CHUNKS_MAX).contains(&chunks) {
             return Err(wrong("a section has too many chunks"));
         }
-        let chunks = (0..chunks).map(|_| read_part(file).map(Chunk::new));
+        let chunks = (0..chunks).map(|_| {
+            let part = read_part(file)?;
+            let left = memory_bytes.checked_sub(part.len() as u64 + CHUNK_OVERHEAD_BYTES);
+            memory_bytes = left.ok_or(io::ErrorKind::OutOfMemory)?;
+            Ok(Chunk::new(part))
+        });
         sections.push(Section::new(chunks.collect::<io::Result<_>>()?));
     }
     Ok(sections)
 }
 
 /// Reads everything after the version. No part is decoded before the digest is checked.
-fn read(mut file: Digesting<impl Read>, form: u32, dir: Option<&Path>) -> io::Result<(Backup, Vec<Build>)> {
+fn read(
+    mut file: Digesting<impl Read>,
+    form: u32,
+    dir: Option<&Path>,
+    memory_bytes: u64,
+) -> io::Result<(Backup, Vec<Build>)> {
     let mut part = || read_part(&mut file);
     let (contents, genesis, keys, certificate) = (part()?, part()?, part()?, part()?);
-    let sections = read_sections(&mut file)?;
+    let sections = read_sections(&mut file, memory_bytes)?;
     let builds = if form == WITH_PROGRAM { read_builds(&mut file, dir)? } else { Vec::new() };
     check_digest(file)?;
     let contents: Contents = serde_json::from_slice(&contents).map_err(wrong)?;
@@ -359,6 +395,10 @@ pub enum BadBackup {
     Version { path: PathBuf, version: u32 },
     #[error("{path} is cut off or was changed ({what}), so nothing is restored from it: take another copy")]
     Damaged { path: PathBuf, what: String },
+    #[error(
+        "{path} has a larger state than the service may have: raise `state_bytes_max` in its description"
+    )]
+    TooLarge { path: PathBuf },
     #[error(transparent)]
     File(#[from] FileError),
 }
@@ -368,6 +408,14 @@ mod tests {
     use std::fs::{self, File};
 
     use super::*;
+
+    #[test]
+    fn empty_chunks_count_towards_the_memory() {
+        let file = [1, 3, 0, 0, 0].map(u32::to_le_bytes).concat();
+        let read =
+            |chunks| read_sections(&mut &file[..], chunks * CHUNK_OVERHEAD_BYTES).err().map(|it| it.kind());
+        assert_eq!([read(3), read(2)], [None, Some(io::ErrorKind::OutOfMemory)]);
+    }
 
     #[test]
     fn builds_are_read_back_in_order_leave_no_file_and_any_damage_is_refused() {

@@ -47,7 +47,7 @@ impl Build {
     }
 
     /// A path of the file for this process, as long as the build exists.
-    pub(crate) fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 }

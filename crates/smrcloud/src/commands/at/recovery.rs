@@ -1,4 +1,4 @@
-//! `backup`, `restore` and `rescue` at an offer.
+//! `backup` and `rescue` at an offer.
 
 use std::io::{self, Read, Write};
 use std::process::ExitCode;
@@ -7,17 +7,15 @@ use serde_json::json;
 use smr_admin::Answer;
 use smr_cloud::backup::check_replaceable;
 use smr_crypto::Digest;
-use smr_offer::documents::Restore;
 use smr_offer_state::Backup;
 use smr_os::files::Secrecy;
 use smr_text::layout::fitted;
 use ureq::http::Method;
 
-use super::super::{backup, rescue, restore};
+use super::super::{backup, rescue};
 use super::{At, path, refuse_flags};
 use crate::administration::with_fields;
 use crate::destination::{Destination, Target};
-use crate::input;
 use crate::offer::Payload;
 use crate::output::{Channel, Output, Trouble};
 
@@ -56,31 +54,6 @@ impl At<'_> {
         arguments.show(&with_fields(answer, &made), &target, self.output)
     }
 
-    /// The argument is the id of a backup, or a file that the offer has made and still keeps.
-    pub(super) fn restore(&self, restore: &restore::Restore) -> Result<ExitCode, Trouble> {
-        refuse_flags([
-            ("--to", restore.to.is_some()),
-            ("--passphrase-file", restore.passphrase_file.is_some()),
-            ("--program", restore.program.is_some()),
-        ])?;
-        let id = restore
-            .file
-            .to_str()
-            .and_then(|text| text.parse::<u64>().ok())
-            .filter(|_| !restore.file.exists());
-        let digest =
-            || Digest::of_stream(input::open(&restore.file).map_err(Trouble::new)?).map_err(Trouble::new);
-        let digest = id.is_none().then(digest).transpose()?.map(|digest| digest.to_string());
-        let found =
-            self.backups()?.into_iter().find(|it| Some(it.id) == id || Some(it.sha256.to_string()) == digest);
-        let found = found.ok_or_else(|| {
-            Trouble::new(format!("the offer keeps no backup {}", restore.file.display()))
-                .help("it restores only those that `smrcloud backups` lists. Without --at, any backup is restored here")
-        })?;
-        let route = path(restore.name.as_deref().unwrap_or(found.service.as_str()), "/restore")?;
-        self.ready(self.operate(&Method::POST, &route, &Payload::of(&Restore { backup: found.id }))?)
-    }
-
     pub(super) fn rescue(&self, arguments: &rescue::Rescue) -> Result<ExitCode, Trouble> {
         refuse_flags([
             ("--to", arguments.to.is_some()),
@@ -97,7 +70,7 @@ impl At<'_> {
         self.done((operation, Answer { text, ..answer }))
     }
 
-    fn backups(&self) -> Result<Vec<Backup>, Trouble> {
+    pub(super) fn backups(&self) -> Result<Vec<Backup>, Trouble> {
         self.offer.get("backups")
     }
 }

@@ -132,7 +132,7 @@ impl At<'_> {
     }
 
     /// A server of release 0.3.0 knows no `cost`, so the submission loses it there.
-    fn planned(&self, submission: &mut Submission) -> Result<Plan, Trouble> {
+    pub(super) fn planned(&self, submission: &mut Submission) -> Result<Plan, Trouble> {
         let ask = |submission: &Submission| self.offer.post_harmless("plans", &Payload::of(submission));
         match ask(submission) {
             Err(why) if why.what().contains("unknown field `cost`") => {
@@ -163,13 +163,17 @@ impl At<'_> {
         if submission.dry_run { self.done(operation) } else { self.ready(operation) }
     }
 
-    fn upload(&self, application: &Application, base: &Path) -> Result<Option<Sha256>, Trouble> {
+    pub(super) fn upload(&self, application: &Application, base: &Path) -> Result<Option<Sha256>, Trouble> {
         let exported = services::runtime()?.block_on(export(application, base, services::home()?.path()));
         let Some((file, warnings)) = exported.map_err(Trouble::new)? else { return Ok(None) };
         warnings.iter().for_each(|warning| self.output.warning(warning));
-        let uploaded: Uploaded = self.offer.post_harmless("uploads", &Payload::File(&file, self.output))?;
+        self.send(&file).map(Some)
+    }
+
+    pub(super) fn send(&self, file: &std::fs::File) -> Result<Sha256, Trouble> {
+        let uploaded: Uploaded = self.offer.post_harmless("uploads", &Payload::File(file, self.output))?;
         self.output.progress(&format!("uploaded {}", bytes_in_words(uploaded.bytes)))?;
-        Ok(Some(uploaded.sha256))
+        Ok(uploaded.sha256)
     }
 
     pub(super) fn ready(&self, (operation, answer): (Operation, Answer)) -> Result<ExitCode, Trouble> {
@@ -228,7 +232,7 @@ fn named_by(argument: &Path) -> Result<String, Trouble> {
     name_in(&description).ok_or_else(|| Trouble::new(format!("{} has no `name`", argument.display())))
 }
 
-fn words(text: &str, plan: &Plan) -> String {
+pub(super) fn words(text: &str, plan: &Plan) -> String {
     let (cores, memory) = (cores_in_words(plan.each.millicores), bytes_in_words(plan.each.memory_bytes));
     let limits = format!(
         "Each replica gets {cores} cores and {memory}, for a state of up to {}.",

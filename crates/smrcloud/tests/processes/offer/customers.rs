@@ -101,6 +101,28 @@ async fn extended_the_clinic_goes_forth_and_back_as_a_folder_and_an_image() {
     assert_eq!(scene.json("ann", "apply copy --dry-run")["name"], "copy");
     scene.project.run("smrcloud key other.key");
     scene.refused("ann", "call copy list --key other.key --timeout 2s");
+
+    scene.run("ann", "down copy --erase");
+    scene.run("ann", &format!("backups --remove {}", scene.json("ann", "backups")[0]["id"]));
+    scene.run("ann", "restore clinic.backup --name uploaded");
+    assert_eq!(scene.run("ann", "call uploaded book 9:00 Bob"), "from an image");
+}
+
+#[tokio::test]
+#[ignore = "needs root, bubblewrap and Python; .ci/full runs it"]
+async fn extended_the_program_in_a_backup_from_elsewhere_is_fuzzed() {
+    let (scene, _server) = Scene::start(with_python(), "");
+    scene.customer("ann", "");
+    describe(&scene, &format!("{}\nfuzz = 'off'", in_python()), "faults = 0");
+    let back_up = "trap 'smrcloud down clinic --erase' EXIT; smrcloud up clinic.toml --detach; \
+                   smrcloud call clinic create 9:00 Lee; smrcloud backup clinic clinic.backup";
+    scene.project.run(back_up);
+    scene.run("ann", "restore clinic.backup");
+    assert_eq!(scene.run("ann", "call clinic book 9:00 Ann"), "ok");
+    scene.project.edit("clinic.py", "return \"taken\"", "return str(__import__('time').monotonic_ns())");
+    scene.project.run(back_up);
+    let said = scene.refused("ann", "restore clinic.backup --name clock");
+    assert!(said.contains("smrcloud try --script"), "{said}");
 }
 
 #[tokio::test]

@@ -1,0 +1,131 @@
+//! `restore` at an offer. A backup that the offer keeps needs only its id. Any other file is taken apart
+//! here, into a description, an upload and a state, so that the server checks it like a new service.
+
+mod description;
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::process::ExitCode;
+
+use smr_cloud::restore::{Backup, Build};
+use smr_crypto::Digest;
+use smr_offer::documents::{self, Submission};
+use smr_pack::Pack;
+use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, with_name};
+use smr_plan::{Application, Blueprint, StatedRules};
+use ureq::http::Method;
+
+use super::super::restore::Restore;
+use super::submission::words;
+use super::{At, path, refuse_flags};
+use crate::client_key::ClientKey;
+use crate::offer::{Payload, client_key_file};
+use crate::output::Trouble;
+use crate::{input, services};
+
+const DESCRIBE_IT: &str = "with --to DESCRIPTION, only the state is taken from the backup";
+
+impl At<'_> {
+    pub(super) fn restore(&self, restore: &Restore) -> Result<ExitCode, Trouble> {
+        refuse_flags([
+            ("--passphrase-file", restore.passphrase_file.is_some()),
+            ("--program", restore.program.is_some()),
+        ])?;
+        let id = restore
+            .file
+            .to_str()
+            .and_then(|text| text.parse::<u64>().ok())
+            .filter(|_| !restore.file.exists());
+        let (kept, file) = match id {
+            Some(id) => (self.backups()?.into_iter().find(|it| it.id == id), None),
+            None => {
+                let file = spooled(input::open(&restore.file).map_err(Trouble::new)?)?;
+                let digest = Digest::of_stream(&file).map_err(Trouble::new)?.to_string();
+                (self.backups()?.into_iter().find(|it| it.sha256.to_string() == digest), Some(file))
+            }
+        };
+        let Some(kept) = kept else {
+            let unknown = || Trouble::new(format!("the offer keeps no backup {}", restore.file.display()));
+            let file =
+                file.ok_or_else(|| unknown().help("name its file, or an id that `smrcloud backups` lists"))?;
+            return self.restore_file(restore, restore.name.as_deref(), &file);
+        };
+        let name = restore.name.as_deref().or(restore.to.is_none().then_some(kept.service.as_str()));
+        if let Some(name) = name.filter(|_| restore.to.is_none() && !restore.size.is_stated()) {
+            let payload = Payload::of(&documents::Restore { backup: kept.id });
+            return self.ready(self.operate(&Method::POST, &path(name, "/restore")?, &payload)?);
+        }
+        let file = file.map_or_else(|| spooled(self.offer.download(&format!("backups/{}", kept.id))?), Ok)?;
+        self.restore_file(restore, name, &file)
+    }
+
+    fn restore_file(
+        &self,
+        restore: &Restore,
+        name: Option<&str>,
+        mut file: &File,
+    ) -> Result<ExitCode, Trouble> {
+        file.rewind().map_err(Trouble::new)?;
+        let (backup, builds) =
+            Backup::read_with_program(&restore.file, file, &services::home()?).map_err(Trouble::new)?;
+        let (mut old, name) = (backup.record().blueprint.clone(), name.map(services::name).transpose()?);
+        let (text, program) = match &restore.to {
+            Some(to) => (input::text(to, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?, None),
+            None if name.is_none() && smr_offer::id_in(&old.name).is_some() => {
+                return Err(
+                    Trouble::new("the backup has only the provider's name of its service").help("add --name")
+                );
+            }
+            None => {
+                let program = take_program(&mut old, builds.first())?;
+                (description::of(&old, backup.state_bytes()), program)
+            }
+        };
+        let mut submission = Submission {
+            description: name.map(|name| with_name(&text, name.as_str())).unwrap_or(text),
+            file_name: Some(restore.to.as_ref().unwrap_or(&restore.file).display().to_string()),
+            millicores: restore.size.cores,
+            memory_bytes: restore.size.memory,
+            client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
+            ..Submission::default()
+        };
+        let plan = self
+            .planned(&mut submission)
+            .map_err(|why| if restore.to.is_none() { why.help(DESCRIBE_IT) } else { why })?;
+        self.output.progress(&format!("{}\n", words(&plan.summary, &plan)))?;
+        submission.upload = match restore.to.as_ref().zip(application_in(&submission.description)) {
+            Some((to, application)) => self.upload(&application, input::directory_of(to))?,
+            None => program.map(|program| self.send(&program)).transpose()?,
+        };
+        submission.backup = Some(self.send(file)?);
+        self.ready(self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?)
+    }
+}
+
+/// The upload for the first `build` of a backup. The blueprint gets its command and its rules, which differ
+/// from the described ones after a rollback.
+fn take_program(old: &mut Blueprint, build: Option<&Build>) -> Result<Option<File>, Trouble> {
+    let missing = || Trouble::new("the backup does not contain its program").help(DESCRIBE_IT);
+    if matches!(old.application, Application::Builtin(_)) {
+        return Ok(None);
+    }
+    let path = build.ok_or_else(missing)?.path();
+    if !old.application.is_separate() {
+        return File::open(path).map(Some).map_err(Trouble::new);
+    }
+    let pack = Pack::open(&path).map_err(Trouble::new)?;
+    let (application, upload) = pack.to_upload().map_err(Trouble::new)?.ok_or_else(missing)?;
+    old.rules =
+        StatedRules { deterministic: Some(pack.rules.is_deterministic), strict: Some(pack.rules.is_strict) };
+    old.application = application;
+    Ok(Some(upload))
+}
+
+/// A backup is read several times, and may come from a pipe.
+fn spooled(mut from: impl io::Read) -> Result<File, Trouble> {
+    let copied = tempfile::tempfile().and_then(|mut file| {
+        io::copy(&mut from, &mut file)?;
+        file.rewind().map(|()| file)
+    });
+    copied.map_err(|error| Trouble::new(format!("cannot copy the backup into a temporary file: {error}")))
+}
