@@ -7,8 +7,9 @@ import { type Failure, type Schema, token } from "./api";
 import { Identity, useEvent, useIdentity, useRoute } from "./hooks";
 import { Audit, Tokens, Usage } from "./pages/account";
 import { AllBackups } from "./pages/backups";
-import { NewService } from "./pages/editor";
-import { Customers, Places } from "./pages/provider";
+import { Customers } from "./pages/customers";
+import { NewService, RestoreFile } from "./pages/editor";
+import { Fleet } from "./pages/fleet";
 import { Service } from "./pages/service";
 import { Services } from "./pages/services";
 import { Empty, Field, Form, Links, Loading, Title, Trouble } from "./parts";
@@ -16,7 +17,7 @@ import { clock } from "./words";
 
 const TOKEN = /SMRCLOUD-TOKEN-[0-9a-f]{64}/i;
 
-/** Each has its path, its name, the least role, and its page. A local console has only the first. */
+/** Each has its path, its name, the least role, and its page. */
 const PAGES = [
   ["services", "Services", "view", Services],
   ["backups", "Backups", "own", AllBackups],
@@ -24,7 +25,7 @@ const PAGES = [
   ["tokens", "Tokens", "own", Tokens],
   ["audit", "Audit log", "own", Audit],
   ["customers", "Customers", "provider", Customers],
-  ["places", "Places", "provider", Places],
+  ["fleet", "Fleet", "view", Fleet],
 ] as const;
 
 /** The parts of the address after `#/`. A token in that place logs in, and leaves the history. */
@@ -145,15 +146,20 @@ function Session({ address }: { address: string[] }) {
 }
 
 function usePages() {
-  const { may, isLocal } = useIdentity();
-  return PAGES.filter(([path, , role]) => may(role) && (!isLocal || path === "services"));
+  const { may, isLocal, token } = useIdentity();
+  const reaches = (path: string) => {
+    if (isLocal) return path === "services";
+    if (token.services) return ["services", "backups", "usage"].includes(path);
+    return path !== "fleet" || token.customer === "provider";
+  };
+  return PAGES.filter(([path, , role]) => may(role) && reaches(path));
 }
 
 function Menu({ current }: { current: string }) {
   return (
     <Links
       label="Main"
-      current={current === "new" ? "services" : current}
+      current={{ new: "services", restore: "backups" }[current] ?? current}
       links={usePages().map(([path, name]) => [path, name])}
     />
   );
@@ -168,6 +174,7 @@ function Page({ address: [section, name, tab] }: { address: string[] }) {
       <Empty>This page has failed. Load it again; the server may have a later version of the console.</Empty>
     );
   if (section === "new" && may("deploy") && !isLocal) return <NewService />;
+  if (section === "restore" && may("own") && !isLocal) return <RestoreFile />;
   if (section === "services" && name && /^[a-z0-9-]+$/.test(name))
     return <Service name={name} tab={tab ?? ""} />;
   if (Found) return <Found />;

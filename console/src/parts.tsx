@@ -5,7 +5,7 @@ import { useEffect, useId, useState } from "preact/hooks";
 
 import type { Failure } from "./api";
 import { type Loaded, useIdentity } from "./hooks";
-import { command, sentence } from "./words";
+import { command, sentence, withUnits } from "./words";
 
 export type Tone = "good" | "warn" | "bad" | "quiet";
 
@@ -68,11 +68,15 @@ export const Busy = ({ children }: Parent) => (
   </p>
 );
 
+/** The server marks commands and names by backticks. */
+export const withCode = (text: string) =>
+  text.split(/`([^`]*)`/).map((part, index) => (index % 2 ? <code>{part}</code> : part));
+
 export function Trouble({ failure }: { failure?: Failure | undefined }) {
   if (!failure) return null;
   return (
     <p class="notice bad" role="alert">
-      {sentence(failure.message)} {ADVICE[failure.reason]}
+      {sentence(withUnits(failure.message))} {ADVICE[failure.reason]}
     </p>
   );
 }

@@ -22,6 +22,9 @@ export const counted = (count: number, noun: string) => `${number(count)} ${noun
 
 export const cores = (millicores: number) => counted(millicores / 1000, "core");
 
+export const money = (amount: number, currency: string) =>
+  amount.toLocaleString("en", { style: "currency", currency });
+
 export function bytes(count: number): string {
   const step = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), SIZES.length - 1);
   return `${number(count / 1024 ** step)} ${SIZES[step] ?? ""}`;
@@ -34,6 +37,12 @@ export const exactBytes = (count: number) =>
     : count % 1e6 === 0
       ? `${count / 1e6} MB`
       : `${count / 2 ** 20} MiB`;
+
+/** The ledger writes exact counts into its texts, and their bytes are part of its state. */
+export const withUnits = (text: string) =>
+  text
+    .replace(/\b(\d+) millicores/g, (_, count) => cores(Number(count)))
+    .replace(/\b(\d{4,})( bytes|(?= of state))/g, (_, count) => bytes(Number(count)));
 
 export function span(ms: number): string {
   if (ms < 1000) return `${number(ms)} ms`;

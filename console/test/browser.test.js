@@ -32,7 +32,7 @@ test("a provider adds a customer, who deploys the clinic, releases it again and 
   await scene.press("Add a customer");
   await scene.sees("of 7.5 GiB");
   await scene.check("customers");
-  await scene.open("Places");
+  await scene.open("Fleet");
   await scene.check("places");
   await scene.open("Tokens");
   await page.getByLabel("Customer").selectOption("ann");

@@ -1,8 +1,12 @@
 // A new user's first hour, in Chromium. It needs the same as browser.test.js.
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { createInterface } from "node:readline";
 import { test } from "node:test";
 
 import { PYTHON, Scene } from "./scene.js";
@@ -11,14 +15,26 @@ import { PYTHON, Scene } from "./scene.js";
 const CARD = "9007199254740993";
 
 test("in the browser alone: a Python folder with a dependency is deployed, called through its form, changed and rolled back", async (test) => {
-  const scene = await Scene.start(test, ["serve", "--dir", ".", "--interpreters", PYTHON]);
-  const [folder, { page }] = [project(scene), scene];
+  const dir = mkdtempSync(join(tmpdir(), "folder-"));
+  test.after(() => rmSync(dir, { recursive: true }));
+  const folder = project(dir);
+  const index = await serveIndex(test, dir, join(folder, "sdk"));
+  const scene = await Scene.start(test, [
+    "serve",
+    "--dir",
+    ".",
+    "--interpreters",
+    join(dirname(realpathSync(PYTHON)), "python3"),
+    "--python-index",
+    index,
+  ]);
+  const { page } = scene;
   await scene.logIn(scene.token);
   await scene.open("New service");
   await scene.type("Name", "theatre");
   await scene.press("My files", "radio");
   await page.getByLabel("Choose a folder").setInputFiles(folder);
-  await scene.sees(/^2 files/);
+  await scene.sees(/^3 files/);
   await scene.type("Note of the release", "Opening night");
   await scene.check("folder");
   await scene.finish("Review and deploy", "Deploy");
@@ -54,11 +70,30 @@ test("in the browser alone: a Python folder with a dependency is deployed, calle
   assert.deepEqual(scene.faults, []);
 });
 
+async function serveIndex(test, cwd, sdk) {
+  const server = spawn(PYTHON, [join(import.meta.dirname, "index.py"), sdk], {
+    cwd,
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  test.after(() => server.kill());
+  const [url] = await Promise.race([once(createInterface(server.stdout), "line"), once(server, "exit")]);
+  assert.match(`${url}`, /^http/, "index.py has failed");
+  return url;
+}
+
 /** With the files that have to stay on the user's machine. */
-function project(scene) {
-  const folder = join(scene.dir, "theatre");
+function project(dir) {
+  const folder = join(dir, "theatre");
   cpSync(join(import.meta.dirname, "theatre"), folder, { recursive: true });
-  for (const path of [".env", ".git/HEAD", ".venv/pyvenv.cfg", "__pycache__/app.pyc", "client.key"]) {
+  for (const path of [
+    ".env",
+    ".git/HEAD",
+    ".venv/pyvenv.cfg",
+    "env/pyvenv.cfg",
+    "env/lib/a.py",
+    "__pycache__/app.pyc",
+    "client.key",
+  ]) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), "private");
   }

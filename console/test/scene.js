@@ -99,11 +99,10 @@ export class Scene {
   }
 
   /** Opens a dialog with the first button, confirms it with the second, and returns its result. */
-  async perform(opening, confirming, fill) {
+  async perform(opening, confirming) {
     const dialog = this.page.getByRole("dialog");
     await this.press(opening);
     await dialog.waitFor();
-    await fill?.();
     await this.press(confirming);
     const result = await dialog.locator(".notice.good, .notice.bad").textContent();
     await this.press(/^(Close|Cancel)$/);

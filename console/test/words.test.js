@@ -3,7 +3,8 @@ import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
 import { Description } from "../src/description";
-import { readBytes, readNumber, readWords, shell } from "../src/words";
+import { uploadedPaths } from "../src/folder";
+import { readBytes, readNumber, readWords, shell, withUnits } from "../src/words";
 
 test("a shown command gives a shell the same words", () => {
   const words = ["put", "two words", "it's", "$(echo x)", "`echo`", "*", "", "a\\b;"];
@@ -20,6 +21,13 @@ test("sizes are read as people type them, and an unclear one is refused", () => 
   assert.throws(() => readNumber("two", "it"));
 });
 
+test("the counts in a text of the ledger get units", () => {
+  assert.equal(
+    withUnits("1000 services, 8000 millicores, 8053063680 bytes of memory, 1073741824 of state"),
+    "1000 services, 8 cores, 7.5 GiB of memory, 1 GiB of state",
+  );
+});
+
 test("a typed value stays one value of its description, and an empty one removes its key", () => {
   const [text, typed] = ['\uFEFFname = "a"\r\n[wish]\r\nload = 5\r\ndata = "1 GB"', '"\n[[place]]'];
   const changed = new Description(text).with({ "wish.load": typed, "wish.data": "" });
@@ -28,4 +36,12 @@ test("a typed value stays one value of its description, and an empty one removes
     ["a", typed, undefined, undefined],
   );
   assert.equal(new Description("name = ").isReadable, false);
+});
+
+test("node_modules is uploaded only if the offer would not install it", () => {
+  const paths = ["package.json", "node_modules/a/index.js"];
+  assert.deepEqual(
+    [[...uploadedPaths(paths, ["python3"])], [...uploadedPaths(paths, ["node"])]],
+    [paths, ["package.json"]],
+  );
 });

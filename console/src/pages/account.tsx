@@ -6,7 +6,7 @@ import { ask, save, type Schema, send } from "../api";
 import { Change } from "../change";
 import { useAction, useIdentity, useRoute } from "../hooks";
 import { Badge, Card, Code, Command, Field, Loading, Select, Share, Table, Title, Trouble } from "../parts";
-import { bytes, capitalised, cores, moment, number, readNumber } from "../words";
+import { bytes, capitalised, cores, listed, moment, money, number, readNumber, withUnits } from "../words";
 
 /** Entries in one reply. */
 const AUDIT_PAGE = 500;
@@ -28,6 +28,7 @@ export function Usage() {
   const usage = useRoute<Schema["UsageReport"]>(`usage?${query}`, 10_000);
   const download = useAction<undefined>();
   const saveCsv = async () => void save("usage.csv", await (await send(`usage.csv?${query}`, {})).blob());
+  const currency = usage.value?.currency;
   const row = (row: Schema["UsageRow"]) => [
     row.service ? `${row.customer} / ${row.service}` : <strong>{row.customer}, in all</strong>,
     ...[
@@ -37,6 +38,7 @@ export function Usage() {
     ].map((it) => it.toFixed(2)),
     bytes(row.state_bytes),
     number(row.commands),
+    ...(currency ? [money(row.price ?? 0, currency)] : []),
   ];
   return (
     <>
@@ -73,9 +75,10 @@ export function Usage() {
                 "Service",
                 ">Reserved core hours",
                 ">Used core hours",
-                ">GiB hours",
+                ">Memory, GiB hours",
                 ">Largest state",
                 ">Commands",
+                ...(currency ? [">Price"] : []),
               ]}
               rows={customers
                 .flatMap((sum) => [...services.filter((it) => it.customer === sum.customer), sum])
@@ -105,11 +108,18 @@ function useCustomer() {
 export function Tokens() {
   const [{ token: own, roles }, customer] = [useIdentity(), useCustomer()];
   const tokens = useRoute<Schema["Token"][]>(`tokens?customer=${customer.name}`);
-  const [form, setForm] = useState({ name: "pipeline", role: "deploy" as Schema["Role"], days: "90" });
+  const [form, setForm] = useState({
+    name: "pipeline",
+    role: "deploy" as Schema["Role"],
+    days: "90",
+    services: "",
+  });
+  const services = form.services.split(/[\s,]+/).filter(Boolean);
   const add = async () => {
     const body = {
       name: form.name.trim(),
       role: form.role,
+      services: services.length > 0 ? services : undefined,
       customer: customer.name,
       valid_seconds: Math.round(86_400 * readNumber(form.days, "The number of days")),
     };
@@ -120,11 +130,12 @@ export function Tokens() {
     ];
     return { shows };
   };
-  const row = ({ id, name, role, expires_ms }: Schema["Token"]) => [
+  const row = ({ id, name, role, services, expires_ms }: Schema["Token"]) => [
     <>
       {name} {id === own.id && <Badge tone="quiet">yours</Badge>}
     </>,
     role,
+    services ? listed(services) : "all",
     moment(expires_ms),
     <Change
       look="small"
@@ -157,6 +168,7 @@ export function Tokens() {
             form.role,
             "--valid",
             `${form.days}d`,
+            ...services.flatMap((service) => ["--service", service]),
             ...customer.flags,
           ]}
           act={add}
@@ -170,6 +182,13 @@ export function Tokens() {
             onValue={(role) => setForm({ ...form, role })}
           />
           <Field
+            label="Only for these services"
+            placeholder="all"
+            hint="Names, with spaces between them. Such a token reaches neither tokens nor the audit log."
+            value={form.services}
+            onValue={(services) => setForm({ ...form, services })}
+          />{" "}
+          <Field
             label="Days until it expires"
             required
             value={form.days}
@@ -182,7 +201,7 @@ export function Tokens() {
         <Loading of={tokens}>
           {(tokens) => (
             <Table
-              head={["Token", "Role", "Expires", ""]}
+              head={["Token", "Role", "Services", "Expires", ""]}
               keys={tokens.map((it) => it.id)}
               rows={tokens.map(row)}
               empty="This customer cannot log in yet. Add a token with the role “own”."
@@ -205,9 +224,9 @@ export function Audit() {
     moment(time_ms),
     caller,
     <>
-      {capitalised(action).replace(/\b([0-9a-f]{12})[0-9a-f]{52}\b/, "$1")}{" "}
+      {capitalised(withUnits(action)).replace(/\b([0-9a-f]{12})[0-9a-f]{52}\b/, "$1")}{" "}
       {refused && <Badge tone="bad">refused</Badge>}
-      {refused && <small>{capitalised(refused)}</small>}
+      {refused && <small>{capitalised(withUnits(refused))}</small>}
     </>,
   ];
   return (

@@ -6,7 +6,7 @@ import { ask, operate, save, type Schema, send } from "../api";
 import { Change } from "../change";
 import { useAction, useIdentity, useRoute } from "../hooks";
 import { Busy, Card, Command, Field, Loading, Table, Title, Trouble } from "../parts";
-import { bytes, moment } from "../words";
+import { bytes, distance, moment } from "../words";
 import type { Props } from "./tab";
 
 const KEPT = "The offer keeps the last five of each service, also after it is erased.";
@@ -16,9 +16,17 @@ const RESTORING = [
   "Start it with the state and the program of the backup, under a new service key.",
 ];
 
+const FromFile = () => (
+  <a class="button" href="#/restore">
+    Restore a file
+  </a>
+);
+
 export const AllBackups = () => (
   <>
-    <Title text="Backups" note={KEPT}></Title>
+    <Title text="Backups" note={KEPT}>
+      <FromFile />
+    </Title>
     <div class="card">
       <List />
     </div>
@@ -42,6 +50,7 @@ export function Backups({ name }: Props) {
   }
   const actions = (
     <span class="row">
+      <FromFile />
       <Change
         look="primary"
         role="own"
@@ -72,7 +81,10 @@ function List({ name }: { name?: string }) {
     <>
       <span class="name">{backup.service}</span> <span class="quiet">no. {backup.id}</span>
     </>,
-    moment(backup.time_ms),
+    <>
+      {moment(backup.time_ms)}
+      {backup.expires_ms && <small>Expires {distance(backup.expires_ms)}</small>}
+    </>,
     bytes(backup.bytes),
     <>
       <button
@@ -115,10 +127,6 @@ function List({ name }: { name?: string }) {
   );
 }
 
-const visit = (name: string) => (hasSucceeded: boolean) => {
-  if (hasSucceeded) location.hash = `#/services/${name}`;
-};
-
 function Restore({ id, service }: Schema["Backup"]) {
   const [name, setName] = useState(`${service}-copy`);
   return (
@@ -130,7 +138,7 @@ function Restore({ id, service }: Schema["Backup"]) {
       steps={RESTORING}
       words={["restore", `${id}`, "--name", name]}
       act={() => operate(name, "restore", { backup: id })}
-      onClose={visit(name)}
+      onClose={(hasSucceeded) => hasSucceeded && location.assign(`#/services/${name}`)}
     >
       <Field label="Name of the new service" required value={name} onValue={(name) => setName(name.trim())} />
     </Change>

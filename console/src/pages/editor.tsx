@@ -1,4 +1,4 @@
-// The form for a new service, and for the change of one.
+// The form for a new service, also with the state of a backup, and for the change of one.
 
 import { useEffect, useState } from "preact/hooks";
 
@@ -7,7 +7,7 @@ import { Dialog } from "../change";
 import { Description } from "../description";
 import { useIdentity, useRoute, useSettled } from "../hooks";
 import { Busy, Card, Choice, Command, Field, Form, Loading, Title } from "../parts";
-import { capitalised, counted, exactBytes, HAZARDS, readBytes, readNumber } from "../words";
+import { bytes, capitalised, counted, exactBytes, HAZARDS, readBytes, readNumber } from "../words";
 import { Clients, useClients } from "./clients";
 import { Plan } from "./plan";
 import { archive, Program } from "./program";
@@ -23,15 +23,45 @@ const WISHES = [
   ["back_within", "Back after a failure within", "10 s"],
 ] as const;
 
+const FIRST = `name = "my-service"\n\n[application]\nbuiltin = "kv"\n\n[wish]\nsurvives = ["intruder"]\n`;
+
 export function NewService() {
   const { may, owner_key, trial_key } = useIdentity();
   // Without the section, only owners could call the service from here.
   const access = may("own") ? "" : `\n[access]\nclients = ["${owner_key}", "${trial_key}"]\n`;
-  const text = `name = "my-service"\n\n[application]\nbuiltin = "kv"\n\n[wish]\nsurvives = ["intruder"]\n${access}`;
   return (
     <>
       <Title text="New service" note="Say what it must survive. The plan follows as you type." />
-      <Editor last={{ description: text }} version={null} />
+      <Editor last={{ description: FIRST + access }} version={null} />
+    </>
+  );
+}
+
+export function RestoreFile() {
+  const [backup, setBackup] = useState<File>();
+  return (
+    <>
+      <Title
+        text="Restore a file"
+        note="A new service begins with the state in a backup, also in one from elsewhere."
+      />
+      <div class="card">
+        <div class="row">
+          <label class="button">
+            Choose the backup
+            <input type="file" onChange={(event) => setBackup(event.currentTarget.files?.[0] ?? backup)} />
+          </label>
+          <p class="quiet" role="status">
+            {backup ? `${backup.name}, ${bytes(backup.size)}` : "No file yet."}
+          </p>
+        </div>
+        <p>
+          Then choose its program, as for any new service. The command line can also take the program from the
+          file:
+        </p>
+        <Command words={["restore", backup?.name ?? "FILE", "--name", "NAME"]} />
+      </div>
+      {backup && <Editor last={{ description: FIRST }} version={null} backup={backup} />}
     </>
   );
 }
@@ -53,10 +83,11 @@ interface EditorProps {
   last: Schema["Submission"];
   /** `null` for a new service. */
   version: number | null;
+  backup?: File;
   onBegun?: (operation: number) => void;
 }
 
-function Editor({ last, version, onBegun }: EditorProps) {
+function Editor({ last, version, backup, onBegun }: EditorProps) {
   const [description, describe] = useState(() => new Description(last.description));
   const [files, setFiles] = useState<File[]>([]);
   const [size, setSize] = useState({
@@ -88,6 +119,7 @@ function Editor({ last, version, onBegun }: EditorProps) {
     const body = {
       ...submission(),
       upload: uploaded,
+      backup: backup && (await upload(backup, setShare)).sha256,
       note: note.trim() || undefined,
       allow_less: !!plan?.weaker,
     };
@@ -98,7 +130,12 @@ function Editor({ last, version, onBegun }: EditorProps) {
   const flags = Object.entries({ ...size, note }).flatMap(([flag, value]) =>
     value ? [`--${flag}`, value] : [],
   );
-  const words = ["up", `${name}.toml`, ...flags, ...(plan?.weaker ? ["--yes"] : [])];
+  const words = [
+    ...(backup ? ["restore", backup.name, "--to"] : ["up"]),
+    `${name}.toml`,
+    ...flags,
+    ...(plan?.weaker ? ["--yes"] : []),
+  ];
   return (
     <>
       <Form kind="editor" onSubmit={() => setOpen(true)}>
@@ -122,13 +159,15 @@ function Editor({ last, version, onBegun }: EditorProps) {
                 setFiles(files);
               }}
             />
-            <Field
-              label="Note of the release"
-              hint="Optional. “Releases” shows it beside the time."
-              maxLength={200}
-              value={note}
-              onValue={setNote}
-            />
+            {!backup && (
+              <Field
+                label="Note of the release"
+                hint="Optional. “Releases” shows it beside the time."
+                maxLength={200}
+                value={note}
+                onValue={setNote}
+              />
+            )}
             <fieldset>
               <legend>What must it survive?</legend>
               <div class="choices">
@@ -204,7 +243,11 @@ function Editor({ last, version, onBegun }: EditorProps) {
         <Dialog
           label={isNew ? "Deploy" : "Apply"}
           title={`${isNew ? "Deploy" : "Change"} ${name}`}
-          steps={[...steps(plan, isNew, files.length > 0), ...(clients.warning ? [clients.warning] : [])]}
+          steps={[
+            ...(backup ? [`Upload ${backup.name}, with whose state the service begins.`] : []),
+            ...steps(plan, isNew, files.length > 0),
+            ...(clients.warning ? [clients.warning] : []),
+          ]}
           words={words}
           act={submit}
           onClose={(hasSucceeded) => {
@@ -246,7 +289,7 @@ function useObstacle(name: string, isNew: boolean): string | undefined {
 
 function steps(plan: Schema["Plan"], isNew: boolean, hasFiles: boolean): string[] {
   const release =
-    "Try the program on a copy of the state, and restart the replicas with it. Calls wait for a few seconds.";
+    "Try the program on a copy of the state, and switch the replicas to it. Calls may wait for a moment.";
   return [
     ...(hasFiles
       ? [

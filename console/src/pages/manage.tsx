@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { ask, operate, type Schema } from "../api";
 import { Change, Progress } from "../change";
 import { useIdentity, useRoute } from "../hooks";
-import { Badge, Card, Loading, Table } from "../parts";
+import { Badge, Card, Choice, Loading, Table } from "../parts";
 import { capitalised, distance, moment } from "../words";
 import type { Props } from "./tab";
 
@@ -34,7 +34,7 @@ export function Releases({ name, details }: Props) {
         steps={[
           "Reverse the migrations that this release lacks.",
           "Try it on a copy of the state.",
-          "Restart the replicas with it. The state stays, and calls wait for a few seconds.",
+          "Switch the replicas to it. The state stays, and calls may wait for a moment.",
         ]}
         words={["rollback", name, "--to", `${number}`]}
         act={() => operate(name, "rollback", { to: number })}
@@ -156,21 +156,34 @@ export function Manage({ name, details: { service, status } }: Props) {
               act={() => operate(name, "stop")}
             />
           </span>
-          <Change
-            look="danger"
-            role="own"
-            label="Erase"
-            title={`Erase ${name}`}
-            erases={name}
-            steps={[
-              "Stop all replicas.",
-              "Delete their state and the service key for good. Only backups stay.",
-            ]}
-            words={["down", name, "--erase"]}
-            act={() => ask<Schema["Operation"]>(`services/${name}`, { method: "DELETE" })}
-          />
+          <Erase {...service} />{" "}
         </div>
       </Card>
     </>
+  );
+}
+
+function Erase({ name, state }: Schema["Summary"]) {
+  const [wantsBackup, setWantsBackup] = useState(true);
+  const canKeep = !useIdentity().isLocal && state !== "creating";
+  const keeps = wantsBackup && canKeep;
+  const backup = `${state === "stopped" ? "Start the service, and take" : "Take"} a backup. If that fails, nothing is erased.`;
+  return (
+    <Change
+      look="danger"
+      role="own"
+      label="Erase"
+      title={`Erase ${name}`}
+      erases={name}
+      steps={[
+        ...(keeps ? [backup] : []),
+        "Stop all replicas.",
+        "Delete their state and the service key for good. Only backups stay.",
+      ]}
+      words={["down", name, "--erase", ...(keeps ? ["--keep-backup"] : [])]}
+      act={() => ask<Schema["Operation"]>(`services/${name}?keep_backup=${keeps}`, { method: "DELETE" })}
+    >
+      {canKeep && <Choice label="Keep a last backup for seven days" isOn={keeps} onToggle={setWantsBackup} />}
+    </Change>
   );
 }

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 
 import type { Schema } from "../api";
 import { Chart } from "../chart";
-import { Badge, Card, Choice, Empty, Table, type Tone } from "../parts";
+import { Badge, Card, Choice, Empty, Table, type Tone, withCode } from "../parts";
 import { Picture } from "../picture";
 import { bytes, capitalised, condition, counted, HAZARDS, listed, number, sentence, span } from "../words";
 import type { Props } from "./tab";
@@ -152,10 +152,6 @@ export function Tolerance({ state, status }: { state: Schema["State"]; status: S
     </div>
   );
 }
-
-/** The server marks commands and names by backticks. */
-const withCode = (text: string) =>
-  text.split(/`([^`]*)`/).map((part, index) => (index % 2 ? <code>{part}</code> : part));
 
 export function Hazards({ survived }: { survived: string[] }) {
   const words = (isSurvived: boolean) =>

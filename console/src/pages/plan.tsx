@@ -2,7 +2,7 @@
 
 import type { Failure, Schema } from "../api";
 import { Busy, Table, Trouble } from "../parts";
-import { bytes, capitalised, cores, counted, number, sentence, span } from "../words";
+import { bytes, capitalised, cores, counted, money, number, sentence, span } from "../words";
 import { Hazards } from "./overview";
 
 interface Estimate {
@@ -51,6 +51,12 @@ export function Plan({ plan, failure }: { plan: Schema["Plan"] | undefined; fail
           {bytes(plan.each.memory_bytes)}, for a state of up to {bytes(plan.state_bytes_max)}.
         </p>
       </div>
+      {plan.price && (
+        <p>
+          <span class="lead">{money(plan.price.monthly, plan.price.currency)}</span> a month, also while it is
+          stopped
+        </p>
+      )}
       {prediction && <Predictions {...prediction} />}
       {plan.weaker && <p class="notice warn">It survives less afterwards: {plan.weaker}.</p>}
       <details>

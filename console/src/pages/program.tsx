@@ -5,15 +5,13 @@ import { useState } from "preact/hooks";
 
 import clinic from "../../../examples/clinic/python/clinic.py";
 import type { Description } from "../description";
+import { uploadedPaths } from "../folder";
 import { useIdentity } from "../hooks";
 import { Choice, Field, Select } from "../parts";
 import { bytes, counted, listed, readWords, shell } from "../words";
 
 /** As the server's limits. */
 const [BYTES_MAX, FILES_MAX] = [2 ** 30, 200_000];
-
-/** Hidden files and client keys are secrets as a rule. A virtual environment has paths of its own machine. */
-const LEFT_OUT = /(^|\/)(\.(?!bin\/)[^/]+|__pycache__|venv|[^/]*\.key)(\/|$)/;
 
 const INTERPRETERS: Record<string, string[]> = {
   py: ["python3"],
@@ -65,7 +63,7 @@ interface Props {
 }
 
 export function Program({ description, files, hasProgram, onChange }: Props) {
-  const { interpreters, with_packages } = useIdentity();
+  const { interpreters, with_packages, with_index = [] } = useIdentity();
   const [typed, setTyped] = useState("");
   const [builtin, command] = [
     description.word("application.builtin"),
@@ -87,7 +85,9 @@ export function Program({ description, files, hasProgram, onChange }: Props) {
       ? become("command", ["python3", "clinic.py"], [new File([clinic], "clinic.py")])
       : become("builtin", name);
   const choose = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
-    const files = [...(currentTarget.files ?? [])].filter((file) => !LEFT_OUT.test(pathOf(file)));
+    const all = [...(currentTarget.files ?? [])];
+    const uploaded = uploadedPaths(all.map(pathOf), with_index);
+    const files = all.filter((file) => uploaded.has(pathOf(file)));
     // The same file may be chosen again, after an edit.
     currentTarget.value = "";
     const guess =
@@ -100,8 +100,10 @@ export function Program({ description, files, hasProgram, onChange }: Props) {
   const chosen =
     files.length > 0 &&
     `${files.length === 1 ? (files[0]?.name ?? "") : counted(files.length, "file")}, ${bytes(files.reduce((sum, file) => sum + file.size, 0))}`;
-  const packages =
-    with_packages.length > 0
+  const interpreter = command[0] ?? "";
+  const packages = with_index.includes(interpreter)
+    ? `The offer installs the packages in ${interpreter === "node" ? "package.json" : "requirements.txt or pyproject.toml"}.`
+    : with_packages.length > 0
       ? `The provider's ${listed(with_packages)} has packages; bring all others.`
       : "Bring all packages, also the SDK.";
   return (
@@ -153,7 +155,7 @@ export function Program({ description, files, hasProgram, onChange }: Props) {
       {kind === "files" && !description.get("application.program") && (
         <Field
           label="Start it with"
-          hint={`It begins with ${interpreters.join(", ")} or ./FILE. ${packages} ${isArchive(files) ? "An archive is uploaded whole." : "Hidden files and *.key stay here."}`}
+          hint={`It begins with ${interpreters.join(", ")} or ./FILE. ${packages} ${isArchive(files) ? "An archive is uploaded whole." : "Hidden files, virtual environments and *.key stay here."}`}
           value={shell(readWords(typed)) === shell(command) ? typed : shell(command)}
           onValue={(line) => {
             setTyped(line);

@@ -2,17 +2,19 @@
 
 import type { Schema } from "../api";
 import { useIdentity, useRoute } from "../hooks";
-import { Badge, Card, Command, Loading, Table, Title, type Tone } from "../parts";
+import { Badge, Card, Command, Loading, Table, Title, type Tone, withCode } from "../parts";
 import { bytes, capitalised, cores } from "../words";
 
 const TONES: Record<string, Tone> = { healthy: "good", degraded: "warn", forming: "quiet", unknown: "warn" };
 
-export function standing({ state, verdict }: Schema["Summary"]): [Tone, string] {
+type Judged = Pick<Schema["Summary"], "state" | "verdict">;
+
+export function standing({ state, verdict }: Judged): [Tone, string] {
   if (state !== "running" || !verdict) return ["quiet", state];
   return [TONES[verdict] ?? "bad", verdict === "stopped" ? "down" : verdict];
 }
 
-export function Standing({ service }: { service: Schema["Summary"] }) {
+export function Standing({ service }: { service: Judged }) {
   const [tone, text] = standing(service);
   return <Badge tone={tone}>{text}</Badge>;
 }
@@ -30,7 +32,7 @@ export function Services() {
       {service.name}
     </a>,
     <Standing service={service} />,
-    service.operation ? "A change is under way" : capitalised(service.summary ?? ""),
+    service.operation ? "A change is under way" : withCode(capitalised(service.summary ?? "")),
     ...(isLocal ? [] : [cores(service.reserved.millicores), bytes(service.reserved.memory_bytes)]),
   ];
   return (

@@ -114,6 +114,7 @@ interface OrderProps {
 function Order({ service, action, what, selection, onClose }: OrderProps) {
   // “Cancel” closes a dialog.
   const [label, [step, result]] = [action === "cancel" ? "Remove" : capitalised(action), ACTIONS[action]];
+  const isOfAnyState = !selection.name && !selection.parked && !selection.waiting;
   const act = async () => {
     const { total, unlisted } = await request(service, { ...selection, action });
     const text = unlisted ? "The service has the order" : `${counted(total, "timer")} ${result}`;
@@ -125,7 +126,7 @@ function Order({ service, action, what, selection, onClose }: OrderProps) {
       role="own"
       label={label}
       title={`${label} ${what}`}
-      steps={[step]}
+      steps={[step, ...(isOfAnyState ? ["This includes those that wait or are parked."] : [])]}
       words={["timers", service, action, ...flagsOf(selection)]}
       act={act}
       onClose={onClose}

@@ -1,12 +1,12 @@
-// The provider's customers and places.
+// The provider's customers.
 
 import { useState } from "preact/hooks";
 
 import { ask, type Schema } from "../api";
 import { Change } from "../change";
 import { useRoute } from "../hooks";
-import { Badge, Choice, Field, Loading, Share, Table, Title } from "../parts";
-import { bytes, cores, exactBytes, number, readBytes, readNumber, sentence } from "../words";
+import { Badge, Choice, Field, Loading, Table, Title } from "../parts";
+import { exactBytes, readBytes, readNumber } from "../words";
 import { QUOTA, quotaCells } from "./account";
 
 const FIRST_QUOTA: Schema["Quota"] = {
@@ -140,54 +140,5 @@ function Terms({
         onToggle={setTrusted}
       />
     </Change>
-  );
-}
-
-export function Places() {
-  const places = useRoute<Schema["PlaceRoom"][]>("places", 2000);
-  const row = ({ name, zone, capacity, reserved, drained, obstacles }: Schema["PlaceRoom"]) => [
-    <>
-      <span class="name">{name}</span>{" "}
-      {drained && <Badge tone="warn">{reserved.replicas > 0 ? "draining" : "drained"}</Badge>}
-      {obstacles.map((obstacle) => (
-        <small>{sentence(obstacle)}</small>
-      ))}
-    </>,
-    zone,
-    <Share used={reserved.replicas} most={capacity.replicas} show={number} />,
-    <Share used={reserved.millicores} most={capacity.millicores} show={cores} />,
-    <Share used={reserved.memory_bytes} most={capacity.memory_bytes} show={bytes} />,
-    <Change
-      look="small"
-      role="provider"
-      label={drained ? "Open" : "Drain"}
-      title={`${drained ? "Open" : "Drain"} ${name}`}
-      steps={
-        drained
-          ? ["Give it new replicas again."]
-          : [
-              "Give it no new replicas.",
-              "Move its replicas to other places. The services answer meanwhile, and this page names those that cannot move.",
-            ]
-      }
-      words={["places", drained ? "--open" : "--drain", name]}
-      act={() => ask(`places/${encodeURIComponent(name)}`, { method: "PUT", body: { drained: !drained } })}
-      onClose={places.reload}
-    />,
-  ];
-  return (
-    <>
-      <Title
-        text="Places"
-        note="What the services of all customers reserve. To add a place or set its room, start a server with --places."
-      />
-      <div class="card">
-        <Loading of={places}>
-          {(all) => (
-            <Table head={["Place", "Zone", "Replicas", "Cores", "Memory", ""]} rows={all.map(row)} empty="" />
-          )}
-        </Loading>
-      </div>
-    </>
   );
 }

@@ -1,2 +1,0 @@
-def greet(word, name):
-    return f"{word}, {name}!"
