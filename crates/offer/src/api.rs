@@ -108,6 +108,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "Sets the prices from now on"
         "GET /v1/fleet" View fleet::get_fleet
             "The places, the services of all customers, and the alerts; only for the customer `provider`"
+        "GET /metrics" View fleet::get_metrics
+            "The same for Prometheus"
         "POST /v1/customers/{customer}/upgrade" Provider fleet::upgrade_for_customer
             "Gives a service of a customer the smrcloud of the leading server"
         "GET /v1/customers" Provider accounts::list_customers

@@ -2,6 +2,7 @@
 //! alerts from it.
 
 mod alerts;
+mod metrics;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -65,6 +65,11 @@ impl Command for ListFleet {
 
 impl FleetService {
     #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        self.verdict.as_deref() == Some("healthy")
+    }
+
+    #[must_use]
     pub fn full_name(&self) -> String {
         format!("{}/{}", self.customer, self.name)
     }

@@ -2,6 +2,7 @@
 
 use smr_admin::Request;
 use smr_admin::operations::upgrade::Upgrade;
+use smr_node::monitoring::Exposition;
 use smr_offer_state::commands::{
     Find, FindOperation, FleetPage, ListFleet, ListPlaces, Submit, are_moves_held,
 };
@@ -28,6 +29,10 @@ pub(super) async fn get_fleet(call: Call, (): ()) -> Result<Json<Fleet>, Error> 
     let (moves_held, places) = (are_moves_held(&places), places.into_iter().map(room_of).collect());
     let fleet = Fleet { now_ms, servers, backed_up_ms, moves_held, places, services, alerts: Vec::new() };
     Ok(Json(fleet.with_alerts()))
+}
+
+pub(super) async fn get_metrics(call: Call, (): ()) -> Result<Exposition, Error> {
+    Ok(get_fleet(call, ()).await?.0.metrics())
 }
 
 /// A repeat gets the upgrade that is under way. A later one finds the service up to date.

@@ -12,6 +12,7 @@ use hyper::header::{
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Value, json};
+use smr_node::monitoring::Exposition;
 use smr_offer_state::{Operation, Reason, Refusal};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
@@ -119,6 +120,17 @@ impl Reply for Csv {
 
     fn respond(self) -> Response {
         typed(CSV, Either::Left(self.0.into()))
+    }
+}
+
+impl Reply for Exposition {
+    fn describe(_: &mut SchemaGenerator, operation: &mut Value) {
+        operation["responses"]["200"] =
+            described("In the text format of Prometheus", "text/plain", &json!({ "type": "string" }));
+    }
+
+    fn respond(self) -> Response {
+        typed(Exposition::CONTENT_TYPE, Either::Left(self.into_text().into()))
     }
 }
 

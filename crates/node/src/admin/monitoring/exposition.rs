@@ -4,8 +4,6 @@
 
 use std::fmt::{Display, Write};
 
-pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-
 /// A page of metrics.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Exposition {
@@ -15,6 +13,9 @@ pub struct Exposition {
 }
 
 impl Exposition {
+    /// The media type of a page.
+    pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
     /// An empty page. All values get these `labels`.
     #[must_use]
     pub fn new(labels: &[(&str, &str)]) -> Exposition {
@@ -51,7 +52,9 @@ impl Exposition {
         Metric { page: self, name }
     }
 
-    pub(super) fn into_text(self) -> String {
+    /// The page as Prometheus reads it.
+    #[must_use]
+    pub fn into_text(self) -> String {
         self.text
     }
 }

@@ -62,7 +62,7 @@ async fn answer(request: Request<Incoming>, of: &impl Monitored) -> Result<Respo
         return Ok(refusal);
     }
     Ok(match request.uri().path() {
-        "/metrics" => page(StatusCode::OK, super::exposition::CONTENT_TYPE, of.metrics().await.into_text()),
+        "/metrics" => page(StatusCode::OK, super::Exposition::CONTENT_TYPE, of.metrics().await.into_text()),
         "/healthz" => probe(of.health().await),
         "/readyz" => probe(of.readiness().await),
         _ => page(StatusCode::NOT_FOUND, TEXT, format!("{PAGES}\n")),

@@ -75,8 +75,9 @@ impl Upgrade {
         };
         let answer = operate(offer, &before.customer, before.name.clone(), output)?;
         let ended = Instant::now();
-        while is_healthy(&before)
-            && let Some(after) = find(offer, name)?.filter(|it| it.state == State::Running && !is_healthy(it))
+        while before.is_healthy()
+            && let Some(after) =
+                find(offer, name)?.filter(|it| it.state == State::Running && !it.is_healthy())
         {
             if ended.elapsed() > SETTLE_TIMEOUT {
                 let summary = after.summary.unwrap_or_default();
@@ -110,10 +111,6 @@ fn when_idle(offer: &Offer, name: &str, output: Output) -> Result<Option<FleetSe
 
 fn find(offer: &Offer, name: &str) -> Result<Option<FleetService>, Trouble> {
     Ok(offer.get::<Fleet>("fleet")?.services.into_iter().find(|service| service.full_name() == name))
-}
-
-fn is_healthy(service: &FleetService) -> bool {
-    service.verdict.as_deref() == Some("healthy")
 }
 
 fn summary(done: &[Done]) -> String {

@@ -33,6 +33,22 @@ async fn a_limited_token_deploys_at_the_price_of_the_plan_and_the_provider_sees_
     let monitor = scene.run("provider", "tokens add monitor --role view");
     assert_eq!(scene.ask(&monitor, "GET /v1/fleet", "").body["services"][1]["customer"], "ann");
     assert!(scene.run("provider", "fleet").contains("the ledger has no backup"));
+    let metrics = scene.ask(&monitor, "GET /metrics", "").body;
+    let metrics = metrics.as_str().expect("text");
+    for line in [
+        r#"smrcloud_offer_alert{kind="ledger_backup_old",severity="warning",subject="offer"} 1"#,
+        r#"smrcloud_offer_service_tolerates{customer="ann",service="kv"} 0"#,
+        r#"smrcloud_offer_place_cores{place="this-machine",zone="this-machine",part="reserved"} 2"#,
+    ] {
+        assert!(metrics.lines().any(|it| it == line), "{metrics}");
+    }
+    scene.project.write("metrics", &format!("{metrics}\n"));
+    scene.project.run("promtool check metrics <metrics");
+    scene.project.run(concat!(
+        "promtool test rules '",
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/processes/offer/alerts.yml'"
+    ));
 }
 
 #[test]

@@ -12,7 +12,7 @@ const ROLES: [&str; 4] = ["view", "deploy", "own", "provider"];
 fn least_role(line: &str) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
     match line {
-        _ if has(&["/customers", "/places", "/fleet", "PUT /v1/prices"]) => "provider",
+        _ if has(&["/customers", "/places", "/fleet", "/metrics", "PUT /v1/prices"]) => "provider",
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
@@ -71,7 +71,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 54);
+    assert_eq!(lines.len(), 55);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
