@@ -55,15 +55,22 @@ impl Packages {
         let Some(installation) = Installation::needed(&on.options.base, commands, interpreters)? else {
             return Ok(());
         };
+        let warn = |text| on.follower.progress(Progress::Warning { text });
+        if let Some(error) = installation.harmless_refusal() {
+            warn(format!("the offer {error}"));
+            return Ok(());
+        }
         if installation.reuse(&on.dir.path().join(PROGRAMS_DIR))? {
+            installation.warning.into_iter().for_each(warn);
             on.follower.say("keeping the packages of an earlier release with the same list");
             return Ok(());
         }
         let Some(index) = self.index(installation.installer) else {
             // The application may do without them, or find them with the interpreter.
-            on.follower.progress(Progress::Warning { text: no_index(installation.installer) });
+            warn(no_index(installation.installer));
             return Ok(());
         };
+        installation.warning.clone().into_iter().for_each(warn);
         tokio::select! {
             installed = self.run(installation, index, on.follower) => Ok(installed?),
             () = on.follower.cancelled() => Err(DeployError::Interrupted),

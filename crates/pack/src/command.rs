@@ -103,8 +103,7 @@ fn add_packages(sources: &mut Sources, packer: &Packer<'_>) -> Result<(), PackEr
         let advice = "Name the interpreter first, as in command = [\"python3\", \"app.py\"]";
         sources.stays_installed(&format!("the packages that the script {name} loads"), advice);
     } else if python::is_interpreter(&path) {
-        let advice = "Install the packages into a virtual environment, and activate it before `up`";
-        sources.stays_installed(&format!("the packages of `{name}`"), advice);
+        sources.stays_installed(&format!("the packages of `{name}`"), crate::sources::USE_VENV);
         search_path = Some("PYTHONPATH");
     } else if !is_copied {
         let advice = "Packages are copied for a command that begins with `python3`, `node` or `java`";

@@ -38,6 +38,8 @@ pub struct Installation {
     interpreter: PathBuf,
     abi: Abi,
     has_lent_packages: bool,
+    /// For the customer, if the installation takes place.
+    pub warning: Option<String>,
     /// Its error counts only if there is an index.
     list: Result<List, PackError>,
 }
@@ -72,6 +74,12 @@ impl Installation {
             return Ok(None);
         }
         let has_lent_packages = start.lender(interpreters).is_some();
+        let lacking = list
+            .iter()
+            .flat_map(|list| list.names.difference(&brought))
+            .next()
+            .filter(|_| !brought.is_empty());
+        let warning = lacking.map(|name| format!("the upload lacks the listed package {name}, so the offer installs the whole list in place of the uploaded packages"));
         Ok(Some(Installation {
             installer,
             base: base.to_owned(),
@@ -79,8 +87,15 @@ impl Installation {
             interpreter,
             abi,
             has_lent_packages,
+            warning,
             list,
         }))
+    }
+
+    /// Why the list is refused, if the application may run with the packages of the provider's interpreter.
+    #[must_use]
+    pub fn harmless_refusal(&self) -> Option<&PackError> {
+        self.list.as_ref().err().filter(|_| self.has_lent_packages)
     }
 
     /// Takes the packages from a pack in `programs` that had the same list. Returns whether there is one. So
@@ -178,7 +193,8 @@ fn brought(installer: Installer, base: &Path, commands: &Commands) -> BTreeSet<S
     }
     let searched =
         commands.env.0.get("PYTHONPATH").into_iter().flat_map(|list| list.split(':')).flat_map(below);
-    let sites = BTreeSet::from_iter(searched.map(|dir| base.join(dir)).chain([packages.join(SITE)]));
+    let sites =
+        BTreeSet::from_iter(searched.map(|dir| base.join(dir)).chain([packages.join(SITE), base.to_owned()]));
     let names = sites.iter().flat_map(|site| children(site)).flatten().map(PathBuf::from);
     names
         .filter(|name| name.extension() == Some("dist-info".as_ref()))

@@ -62,7 +62,7 @@ pub(crate) fn add(sources: &mut Sources, program: &Path) -> Result<(), PackError
     sources.packages.finish()?;
     if folders.is_empty() {
         if !roots.is_empty() {
-            sources.stays_installed("the dependencies in package.json", "Type `npm install` here");
+            sources.stays_installed("the dependencies in package.json", crate::sources::USE_NPM);
         }
         return Ok(());
     }

@@ -7,6 +7,11 @@ use std::path::{Path, PathBuf};
 use crate::archive::{Archive, Origin, children, is_hidden, real};
 use crate::{CommandLine, Draft, Manifest, PackError};
 
+/// Advice for missing packages. It is needless where an offer installs them.
+pub(crate) const USE_VENV: &str =
+    "Install the packages into a virtual environment, and activate it before `up`";
+pub(crate) const USE_NPM: &str = "Type `npm install` here";
+
 /// In the copy of the files: what SMRCloud adds. For Python, this is the virtual environment.
 pub(crate) const OWN_DIR: &str = ".smrcloud";
 

@@ -30,6 +30,7 @@ use crate::list::{Installer, List};
 use crate::manifest::{CommandLine, Runtime, Venv};
 use crate::rootfs::tree::Tree;
 use crate::sources::{OWN_DIR, PACKAGES, Sources};
+use crate::sources::{USE_NPM, USE_VENV};
 use crate::spool::Spool;
 use crate::{Draft, PackError, Packer, image, python};
 
@@ -95,7 +96,7 @@ fn list_for(start: &Start, draft: &mut Draft, base: &Path) -> Result<List, PackE
     let list = list.inspect_err(|error| draft.warnings.push(format!("the offer {error}")));
     let Ok(Some(list)) = list else { return Ok(List::default()) };
     if start.runtime.is_none() {
-        draft.warnings.clear();
+        draft.warnings.retain(|warning| !warning.ends_with(USE_VENV) && !warning.ends_with(USE_NPM));
         for name in python::own_module(base, &start.arguments) {
             draft.files.add(&name, &real(&base.join(&name))?, Origin::Imported)?;
         }
