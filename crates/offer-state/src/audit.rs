@@ -43,6 +43,11 @@ impl Audit {
         self.changes.back().map(|entry| entry.id)
     }
 
+    /// The time of the first change after `time_ms`.
+    pub(crate) fn first_change_after(&self, time_ms: u64) -> Option<u64> {
+        Some(self.changes.get(self.changes.partition_point(|entry| entry.time_ms <= time_ms))?.time_ms)
+    }
+
     /// A repeat within a few minutes adds nothing.
     pub(crate) fn add_other(&mut self, mut entry: AuditEntry) {
         entry.refused = entry.refused.map(|why| shortened(why, TEXT_BYTES_MAX));

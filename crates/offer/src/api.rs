@@ -74,6 +74,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "Stops a service, which keeps its state and its room"
         "POST /v1/services/{service}/backup" Own operations::back_up
             "Takes a backup, without keys"
+        "POST /v1/services/{service}/backup-and-remove" Own operations::back_up_and_remove
+            "Takes a backup that stays for seven days, and deletes the service unless that fails"
         "POST /v1/services/{service}/restore" Own operations::restore
             "Creates a service from a backup, with a new service key"
         "POST /v1/services/{service}/rescue" Own operations::rescue

@@ -151,6 +151,9 @@ impl Controller {
                 never = self.supervise(&mut supervision) => match never {},
                 never = self.keep_up() => match never {},
             };
+            if open.work == Work::MoveStopped {
+                supervision.get_or_insert_with(begin);
+            }
             let is_gone = tokio::select! {
                 is_gone = self.operate(&service, &open) => is_gone?,
                 never = self.accompany(&open.work, &mut supervision) => match never {},
@@ -228,11 +231,15 @@ impl Controller {
         match work.effect() {
             Work::Replace(_) | Work::Request { .. } | Work::Move => self.supervise(supervision).await,
             // Their first part may be a release, which stops and starts replicas by itself.
-            Work::Apply { .. } | Work::Start | Work::MoveStopped => {
+            Work::Apply { .. } | Work::Start => {
                 tokio::select! {
                     never = measure(supervision) => match never {},
                     () = self.until_members_change() => {}
                 }
+                self.supervise(supervision).await
+            }
+            Work::MoveStopped => {
+                self.until_members_change().await;
                 self.supervise(supervision).await
             }
             _ => measure(supervision).await,
@@ -240,7 +247,7 @@ impl Controller {
     }
 
     async fn until_members_change(&self) {
-        while !self.record().is_ok_and(|record| record.is_some_and(|it| it.change.is_some())) {
+        while !self.record().is_ok_and(|record| record.is_some_and(|it| it.change.is_some() && !it.stopped)) {
             sleep(RETRY_AFTER).await;
         }
     }

@@ -263,15 +263,6 @@ pub struct TakeDown {
     pub abandon: bool,
 }
 
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct Removal {
-    /// Gives up machines that are out of reach, though the service could continue there.
-    pub abandon: bool,
-    /// Takes a backup first, and keeps it for seven days. If that fails, nothing is erased.
-    pub keep_backup: bool,
-}
-
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct LogQuery {
     /// The default is all replicas.

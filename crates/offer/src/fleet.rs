@@ -19,6 +19,8 @@ pub struct Fleet {
     pub servers: usize,
     /// The time of the last backup of the ledger.
     pub backed_up_ms: Option<u64>,
+    /// The time of the first change that this backup lacks.
+    pub unsaved_since_ms: Option<u64>,
     /// Whether so many machines seem dead that the offer moves no replicas off them.
     pub moves_held: bool,
     pub places: Vec<PlaceRoom>,

@@ -150,6 +150,11 @@ pub(crate) fn moved(
     places: &[PlaceUse],
 ) -> Result<Blueprint, Unplanned> {
     let moved = regroup(wanted, here, Before::Moved(here), places)?;
+    if moved.replicas < here.replicas {
+        return Err(Reason::Conflict
+            .because("its stored description is outdated; its owner has to apply one")
+            .into());
+    }
     if largest_zone(&moved) > largest_zone(here).max(here.faults.into()) {
         return Err(Reason::NoRoom
             .because("the loss of one zone would stop the service; add a place")
@@ -211,6 +216,8 @@ fn regroup(
 ) -> Result<Blueprint, Unplanned> {
     let mut description = parse(wanted, places)?;
     description.keep_group_of(old);
+    // The description is an earlier one after a restore of the ledger, or after a cancelled change.
+    (description.faults, description.against) = (old.faults, old.against);
     Ok(old.with_group_of(&place(wanted, &description, size(old), before, places)?.blueprint))
 }
 
@@ -420,6 +427,23 @@ mod tests {
             .problems[0]
             .help;
         assert!(help.starts_with("The nearest") && help.ends_with("more places."), "{help}");
+    }
+
+    #[test]
+    fn a_move_by_an_outdated_description_keeps_the_tolerance() {
+        let before = places(&["a", "b", "c", "d", "e"].map(|name| (name, 0)));
+        let later = places(&["A", "b", "c", "d", "e", "f"].map(|name| (name, 0)));
+        for wish in [
+            "faults = 2",
+            "faults = 1\nagainst = 'byzantine'",
+            "faults = 1\nagainst = 'byzantine'\ntrusted_hardware = 'software'",
+        ] {
+            let here = plan(&wanted(&text(wish)), None, &before).unwrap().blueprint;
+            for stored in [wish, "faults = 1\nagainst = 'crash'"] {
+                let there = moved(&wanted(&text(stored)), &here, &later).unwrap();
+                assert_eq!((there.faults, there.against), (here.faults, here.against), "{wish}");
+            }
+        }
     }
 
     #[test]

@@ -253,7 +253,11 @@ fn key_file(home: &Home, join: Option<&Path>) -> Result<Option<KeyFile>, Failure
         }
         Some(own) if !is_replaced((&own, &dir.join(key::FILE)), (&joined, path)) => Ok(Some(own)),
         _ => {
-            let _ = fs::remove_dir_all(ledger_dir(home).path());
+            // They may be the last files with which the ledger can be started or rescued.
+            let _ = fs::rename(
+                ledger_dir(home).path(),
+                dir.join(format!("ledger-until-{}", smr_node::clock().0)),
+            );
             joined.write(dir).map(|()| Some(joined)).map_err(Failure::of)
         }
     }

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use smr_cloud::releases::is_staged;
 use smr_cloud::{DeployOptions, Deployed, ProgramSource};
 use smr_crypto::PublicKey;
 use smr_offer_state::{Answer, Role};
@@ -34,7 +35,13 @@ impl Operation for Admit {
     type Report = Deployed;
 
     async fn perform(&self, service: &Service<'_>) -> Result<Deployed, Error> {
-        let mut blueprint = service.record()?.wanted_blueprint().clone();
+        let record = service.record()?;
+        if record.change.is_some() || is_staged(service.dir)? {
+            return Err(Error::failed(
+                "no client can be added before the last change is complete; `up` completes it",
+            ));
+        }
+        let mut blueprint = record.blueprint;
         let Some(Clients::Listed(keys)) = &mut blueprint.clients else {
             return Err(Error::failed("the clients have names; add the key to [access.clients]"));
         };

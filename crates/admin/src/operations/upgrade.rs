@@ -53,6 +53,7 @@ impl Operation for Upgrade {
             (record.wanted_blueprint(), |why: &str| Ok(Upgraded::Skipped(why.to_owned())));
         let program = match blueprint.application {
             _ if blueprint.durability == Durability::Memory => return skipped("its state is in memory only"),
+            _ if record.change.is_some() => return skipped("a change of its members is unfinished"),
             Application::Program(_) => return skipped("a Rust program contains its own replica"),
             Application::Builtin(_) => ProgramSource::Described,
             Application::Command(_) | Application::Image(_) => ProgramSource::Upgraded(before.clone()),

@@ -22,6 +22,7 @@ pub struct FleetPage {
     pub now_ms: u64,
     pub servers: usize,
     pub backed_up_ms: Option<u64>,
+    pub unsaved_since_ms: Option<u64>,
     pub services: Vec<FleetService>,
     /// Where the next page begins.
     pub next: Option<u64>,
@@ -38,6 +39,8 @@ pub struct FleetService {
     pub tolerates: Option<usize>,
     pub observed_ms: Option<u64>,
     pub obstacle: Option<String>,
+    /// How many failures it tolerates less than planned.
+    pub missing: usize,
     pub operation: Option<UnderWay>,
 }
 
@@ -57,6 +60,11 @@ impl Command for ListFleet {
             now_ms: ledger.now_ms,
             servers: ledger.servers.len(),
             backed_up_ms: ledger.backed_up_ms,
+            unsaved_since_ms: ledger
+                .customers
+                .values()
+                .filter_map(|it| it.audit.first_change_after(ledger.backed_up_ms?))
+                .min(),
             services: later.by_ref().take(PAGE).map(|service| listed(service, ledger)).collect(),
             next: later.next().map(|service| service.id),
         })
@@ -86,6 +94,7 @@ fn listed(service: &Service, ledger: &Ledger) -> FleetService {
         verdict: status.map(|it| it.verdict.clone()),
         summary: status.map(|it| short(&it.summary)),
         tolerates: status.map(|it| it.tolerates),
+        missing: status.map_or(0, |it| usize::from(it.faults).saturating_sub(it.tolerates)),
         observed_ms: status.map(|it| it.observed_ms),
         obstacle: status.and_then(|it| it.obstacle.as_ref()).map(short),
         operation: operation.map(|it| UnderWay { id: it.id, kind: it.kind.clone(), began_ms: it.began_ms }),

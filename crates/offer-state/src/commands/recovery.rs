@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Finish, Write};
-use crate::operation::Outcome;
+use crate::operation::{Outcome, Work};
 use crate::refusal::Refusal;
 use crate::state::{Lease, Ledger};
 use crate::usage::DAY_MS;
@@ -77,6 +77,11 @@ impl Command for Resume {
             if !service.is_created {
                 // It leaves the ledger, but it may run by now, so the sweep must not take it for erased.
                 ledger.leftovers.traces.remove(&service.id);
+            }
+            if let Some(open) = service.open.as_mut().filter(|open| open.work == Work::MoveStopped) {
+                // Its replicas run only for the move.
+                (open.work, open.plan) = (Work::Stop { abandons: false }, None);
+                continue;
             }
             endings.extend(service.open.as_ref().map(|open| Finish {
                 service: service.id,

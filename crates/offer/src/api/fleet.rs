@@ -19,7 +19,8 @@ pub(super) async fn get_fleet(call: Call, (): ()) -> Result<Json<Fleet>, Error> 
     if call.customer() != Name::provider() {
         return Err(Reason::Forbidden.because("this needs a token of the customer `provider`").into());
     }
-    let FleetPage { now_ms, servers, backed_up_ms, mut services, mut next } = call.ask(ListFleet(0)).await?;
+    let FleetPage { now_ms, servers, backed_up_ms, unsaved_since_ms, mut services, mut next } =
+        call.ask(ListFleet(0)).await?;
     while let Some(from) = next {
         let page = call.ask(ListFleet(from)).await?;
         services.extend(page.services);
@@ -27,7 +28,16 @@ pub(super) async fn get_fleet(call: Call, (): ()) -> Result<Json<Fleet>, Error> 
     }
     let places = call.ask(ListPlaces { except: None }).await?;
     let (moves_held, places) = (are_moves_held(&places), places.into_iter().map(room_of).collect());
-    let fleet = Fleet { now_ms, servers, backed_up_ms, moves_held, places, services, alerts: Vec::new() };
+    let fleet = Fleet {
+        now_ms,
+        servers,
+        backed_up_ms,
+        unsaved_since_ms,
+        moves_held,
+        places,
+        services,
+        alerts: Vec::new(),
+    };
     Ok(Json(fleet.with_alerts()))
 }
 

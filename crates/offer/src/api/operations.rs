@@ -8,7 +8,7 @@ use super::call::Call;
 use super::input::{Query, within};
 use super::reach::unless_gone;
 use super::reply::{Accepted, Json};
-use crate::documents::{Error, OfCustomer, Removal, Restore, TakeDown};
+use crate::documents::{Error, OfCustomer, Restore, TakeDown};
 use crate::planning;
 
 pub(super) async fn start(call: Call, (): ()) -> Result<Accepted, Error> {
@@ -24,10 +24,17 @@ pub(super) async fn stop(
 
 pub(super) async fn remove(
     call: Call,
-    Query(Removal { abandon, keep_backup }): Query<Removal>,
+    Query(TakeDown { abandon }): Query<TakeDown>,
 ) -> Result<Accepted, Error> {
-    let work = Work::Remove { abandons: abandon };
-    submit(&call, if keep_backup { Work::AfterBackup(Box::new(work)) } else { work }).await
+    submit(&call, Work::Remove { abandons: abandon }).await
+}
+
+/// It is no parameter of [`remove`], because a server of release 0.3.0 would ignore that, and erase.
+pub(super) async fn back_up_and_remove(
+    call: Call,
+    Query(TakeDown { abandon }): Query<TakeDown>,
+) -> Result<Accepted, Error> {
+    submit(&call, Work::AfterBackup(Box::new(Work::Remove { abandons: abandon }))).await
 }
 
 pub(super) async fn back_up(call: Call, (): ()) -> Result<Accepted, Error> {

@@ -5,7 +5,7 @@ use smr_cloud::apply::change_plan;
 use smr_cloud::releases::checked_note;
 use smr_crypto::{Digest, PublicKey};
 use smr_offer_state::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
-use smr_offer_state::{Name, Reason, Refusal, ReleaseChoices, Service, Spec, Work};
+use smr_offer_state::{Name, Reason, Refusal, ReleaseChoices, Role, Service, Spec, Work};
 use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint, ProgramCost};
 
@@ -37,6 +37,9 @@ pub(super) async fn plan(call: Call, Json(submission): Json<Submission>) -> Resu
 
 pub(super) async fn apply(call: Call, Json(submission): Json<Submission>) -> Result<Accepted, Error> {
     let (call, submission) = (&call, &submission);
+    if submission.backup.is_some() && call.token.role < Role::Own {
+        return Err(Reason::Forbidden.because("a restore needs the role `own`").into());
+    }
     let note =
         submission.note.as_deref().map(checked_note).transpose().map_err(|why| malformed("body", why))?;
     call.submit(|service| async move {

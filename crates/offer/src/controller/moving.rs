@@ -51,10 +51,14 @@ impl Controller {
         let options = &DeployOptions { program: ProgramSource::Current, ..on.options.clone() };
         on.follower.say("the service runs for the time of its move");
         let moved = Apply { blueprint: to, allows_less: true }.perform(&Target { options, ..*on }).await;
+        let ended = Instant::now();
         loop {
             // A record that is behind cannot stop the service, and stopped agents cannot bring it up to date.
             self.report().await;
-            match self.take_down(Down { losses: Losses::Allowed, ..Down::STOP }, on).await {
+            // Replicas that are out of reach would run on. But an endless wait would block a rescue.
+            let losses =
+                if ended.elapsed() < self.server.machines.grace { Losses::Refused } else { Losses::Allowed };
+            match self.take_down(Down { losses, ..Down::STOP }, on).await {
                 Err(error) if self.runs() => on.follower.say(&format!("it has yet to stop: {error}")),
                 stopped => return moved.map_err(Failure::from).and(stopped).map(|_| Outcome::default()),
             }

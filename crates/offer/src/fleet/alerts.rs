@@ -17,6 +17,9 @@ const UNWATCHED_AFTER_MS: u64 = 2 * MINUTE_MS;
 /// The longest interval between backups of the ledger is a day.
 const BACKUP_OLD_AFTER_MS: u64 = DAY_MS + HOUR_MS;
 
+/// A backup follows each change.
+const UNSAVED_MS_MAX: u64 = 5 * MINUTE_MS;
+
 /// An alert without its subject.
 type Finding = (Severity, &'static str, String);
 
@@ -58,7 +61,11 @@ impl Fleet {
     fn backup(&self) -> Option<Finding> {
         let text = match self.backed_up_ms.map(|time_ms| self.age_ms(time_ms)) {
             None => "the ledger has no backup; start the servers with --backups".to_owned(),
-            Some(..=BACKUP_OLD_AFTER_MS) => return None,
+            Some(..=BACKUP_OLD_AFTER_MS)
+                if self.unsaved_since_ms.is_none_or(|it| self.age_ms(it) <= UNSAVED_MS_MAX) =>
+            {
+                return None;
+            }
             Some(age_ms) => format!("the last backup of the ledger is {} old", span(age_ms)),
         };
         Some((Warning, "ledger_backup_old", text))
@@ -143,10 +150,11 @@ mod tests {
         };
         let mut fleet = json!({
             "now_ms": NOW_MS, "servers": 1, "backed_up_ms": NOW_MS, "moves_held": false, "alerts": [],
+            "unsaved_since_ms": NOW_MS - UNSAVED_MS_MAX,
             "places": (["a", "b", "c", "d"].map(place)),
             "services": [{
                 "customer": "ann", "name": "kv", "state": "running", "verdict": "healthy", "summary": "",
-                "observed_ms": NOW_MS, "obstacle": null,
+                "observed_ms": NOW_MS, "obstacle": null, "missing": 0,
                 "operation": { "id": 1, "kind": "apply", "began_ms": NOW_MS - STUCK_AFTER_MS },
             }],
         });
@@ -161,6 +169,7 @@ mod tests {
             ("/moves_held", json!(true), "critical moves_held offer"),
             ("/backed_up_ms", json!(null), "warning ledger_backup_old offer"),
             ("/backed_up_ms", json!(0), "warning ledger_backup_old offer"),
+            ("/unsaved_since_ms", json!(0), "warning ledger_backup_old offer"),
             ("/places/0/health", json!("sick"), "warning machine_sick a"),
             ("/places/0/health", json!("dead"), "critical machine_dead a"),
             ("/places/0/reserved/millicores", json!(3001), "warning room_low offer"),

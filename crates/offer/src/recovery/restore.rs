@@ -4,10 +4,10 @@
 //! The key file gets the ledger last. Until then, a repeated restore continues the interrupted one.
 
 use std::future::pending;
-use std::io::ErrorKind::{InvalidData, NotFound};
+use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
 use std::path::Path;
 
-use smr_cloud::restore::{Backup, find_original};
+use smr_cloud::restore::{Backup, BadBackup, find_original};
 use smr_cloud::{DeployError, DeployOptions, Home, Places, Progress, RecordStore, deploy};
 use smr_offer_state::commands::PlaceUse;
 use smr_os::files::private_dir;
@@ -17,7 +17,7 @@ use smr_wire::Timestamp;
 use tracing::info;
 
 use super::census::Census;
-use super::folder::{Folder, Index};
+use super::folder::{Folder, Index, Stamp};
 use crate::blobs::Blobs;
 use crate::founding::{self, ledger_dir};
 use crate::key::{self, Key, KeyFile};
@@ -105,11 +105,7 @@ fn latest(folder: &Folder, warnings: &mut Vec<String>) -> Result<(Index, Backup)
         Failure::of(format!("there is no backup of this offer in {}: {why}", folder.dir.display()))
     };
     for stamp in folder.stamps().map_err(|error| none(error.to_string()))? {
-        let read = || -> Result<_, Failure> {
-            let (index, file) = folder.open(stamp).map_err(Failure::of)?;
-            Ok((index, Backup::read(Path::new("it"), file).map_err(Failure::of)?))
-        };
-        match read() {
+        match read(folder, stamp)? {
             Ok(found) => {
                 warnings.push(format!(
                     "the offer continues from its backup of {} UTC. Tokens that were revoked later are valid again",
@@ -121,6 +117,24 @@ fn latest(folder: &Folder, warnings: &mut Vec<String>) -> Result<(Index, Backup)
         }
     }
     Err(none(warnings.pop().unwrap_or_else(|| "none was completed".to_owned())))
+}
+
+/// The inner error says how the file is damaged. Any other error may pass, and is no reason to give up the
+/// changes that only this backup has.
+fn read(folder: &Folder, stamp: Stamp) -> Result<Result<(Index, Backup), String>, Failure> {
+    let failed = |why: String| {
+        Failure::of(format!(
+            "cannot read the backup {}: {why}. Repeat the command, or move that file away",
+            stamp.name()
+        ))
+    };
+    match folder.open(stamp).map(|(index, file)| (index, Backup::read(Path::new("it"), file))) {
+        Ok((index, Ok(backup))) => Ok(Ok((index, backup))),
+        Ok((_, Err(error @ BadBackup::Damaged { .. }))) => Ok(Err(error.to_string())),
+        Ok((_, Err(error))) => Err(failed(error.to_string())),
+        Err(error) if matches!(error.kind(), InvalidData | UnexpectedEof) => Ok(Err(error.to_string())),
+        Err(error) => Err(failed(error.to_string())),
+    }
 }
 
 /// The `stated` or else the `known` places, with the room that services have there. Their health is outdated.

@@ -51,15 +51,12 @@ impl Anywhere for Down {
 
 impl Down {
     fn ask(&self, offer: &Offer, output: Output) -> Result<Answer, Trouble> {
-        let (method, route) = if self.erase { (&Method::DELETE, "") } else { (&Method::POST, "/stop") };
-        let mut route = path(&self.service, &format!("{route}?abandon={}", self.abandon))?;
-        if self.keep_backup {
-            // A server of release 0.3.0 would ignore the parameter, and erase.
-            if !offer.get::<serde_json::Value>("openapi.json")?.to_string().contains("keep_backup") {
-                return Err(Trouble::new("the server is too old for --keep-backup").help(BACK_UP_FIRST));
-            }
-            route += "&keep_backup=true";
-        }
+        let (method, route) = match (self.erase, self.keep_backup) {
+            (true, true) => (&Method::POST, "/backup-and-remove"),
+            (true, false) => (&Method::DELETE, ""),
+            (false, _) => (&Method::POST, "/stop"),
+        };
+        let route = path(&self.service, &format!("{route}?abandon={}", self.abandon))?;
         let (operation, mut answer) = follow(offer, offer.ask(method, &route, &Payload::Nothing)?, output)?;
         if let Some(id) = operation.backup {
             answer.text =

@@ -1,7 +1,10 @@
 //! Lets the client key of this machine into a service that accepts its owners.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use smr_admin::operations::admit::Admit;
-use smr_offer::documents::ClientList;
+use smr_offer::documents::{ClientList, Details};
 use smr_text::layout::fitted;
 
 use super::{At, path};
@@ -10,6 +13,8 @@ use crate::client_key::ClientKey;
 use crate::offer::client_key_file;
 use crate::output::{Output, Trouble};
 
+const POLL: Duration = Duration::from_secs(1);
+
 impl At<'_> {
     pub(super) fn admit_owner(&self, service: &str) -> Result<(), Trouble> {
         // A lesser role gets no list, and an earlier server has none. The service itself decides then.
@@ -17,6 +22,13 @@ impl At<'_> {
         let key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
         if !list.admits_owners || list.keys.iter().flatten().any(|listed| *listed == key.to_string()) {
             return Ok(());
+        }
+        let open = || Ok::<_, Trouble>(self.offer.get::<Details>(&path(service, "")?)?.service.operation);
+        while let Some(id) = open()? {
+            self.output.note(&format!("this machine is let in after the operation {id}"));
+            while open()? == Some(id) {
+                sleep(POLL);
+            }
         }
         // Standard output belongs to the client, so the operation shows no progress.
         self.offer.submit(service, &Admit { key }, Output { json: true })?;

@@ -12,7 +12,7 @@ use smr_crypto::Digest;
 use smr_offer::documents::{self, Submission};
 use smr_pack::Pack;
 use smr_plan::description::{DESCRIPTION_BYTES_MAX, application_in, with_name};
-use smr_plan::{Application, Blueprint, StatedRules};
+use smr_plan::{Application, Blueprint, Clients, StatedRules};
 use ureq::http::Method;
 
 use super::super::restore::Restore;
@@ -24,6 +24,9 @@ use crate::output::Trouble;
 use crate::{input, services};
 
 const DESCRIBE_IT: &str = "with --to DESCRIPTION, only the state is taken from the backup";
+
+const INHERITED_KEYS: &str = "the service lets in this machine and the clients of the backup. If that comes \
+                              from another offer, its provider has one of their keys: state [access] then";
 
 impl At<'_> {
     pub(super) fn restore(&self, restore: &Restore) -> Result<ExitCode, Trouble> {
@@ -69,6 +72,7 @@ impl At<'_> {
         let (backup, builds) =
             Backup::read_with_program(&restore.file, file, &services::home()?).map_err(Trouble::new)?;
         let (mut old, name) = (backup.record().blueprint.clone(), name.map(services::name).transpose()?);
+        let key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
         let (text, program) = match &restore.to {
             Some(to) => (input::text(to, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?, None),
             None if name.is_none() && smr_offer::id_in(&old.name).is_some() => {
@@ -78,6 +82,10 @@ impl At<'_> {
             }
             None => {
                 let program = take_program(&mut old, builds.first())?;
+                if let Some(Clients::Listed(keys)) = &mut old.clients {
+                    keys.insert(key);
+                    self.output.warning(INHERITED_KEYS);
+                }
                 (description::of(&old, backup.state_bytes()), program)
             }
         };
@@ -86,7 +94,7 @@ impl At<'_> {
             file_name: Some(restore.to.as_ref().unwrap_or(&restore.file).display().to_string()),
             millicores: restore.size.cores,
             memory_bytes: restore.size.memory,
-            client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
+            client_key: Some(key.to_string()),
             ..Submission::default()
         };
         let plan = self

@@ -45,7 +45,9 @@ impl Upgrade {
         operate(offer, &Name::provider(), LEDGER.parse().expect("it is a name"), output)?;
         let mut names =
             Vec::from_iter(offer.get::<Fleet>("fleet")?.services.iter().map(FleetService::full_name));
-        names.retain(|name| *name != format!("{}/{LEDGER}", Name::provider()));
+        let ledger = format!("{}/{LEDGER}", Name::provider());
+        settle(offer, &ledger, false)?;
+        names.retain(|name| *name != ledger);
         if let Some(unknown) = self.skip.iter().find(|name| !names.contains(name)) {
             return Err(Trouble::new(format!("--skip names {unknown}, which is no customer's service"))
                 .help("write it as CUSTOMER/SERVICE; `smrcloud fleet --json` lists all"));
@@ -73,18 +75,11 @@ impl Upgrade {
         let Some(before) = when_idle(offer, name, output)?.filter(|it| it.state == State::Running) else {
             return skipped("it does not run; repeat the command after its start");
         };
-        let answer = operate(offer, &before.customer, before.name.clone(), output)?;
-        let ended = Instant::now();
-        while before.is_healthy()
-            && let Some(after) =
-                find(offer, name)?.filter(|it| it.state == State::Running && !it.is_healthy())
-        {
-            if ended.elapsed() > SETTLE_TIMEOUT {
-                let summary = after.summary.unwrap_or_default();
-                return Err(Trouble::new(format!("it is upgraded, and no longer healthy: {summary}")));
-            }
-            sleep(POLL);
+        if before.missing > 0 {
+            return skipped("a replica is missing, so the upgrade might stop the service");
         }
+        let answer = operate(offer, &before.customer, before.name.clone(), output)?;
+        settle(offer, name, before.is_healthy())?;
         serde_json::from_str(&answer.document).map_err(Trouble::new)
     }
 }
@@ -93,6 +88,21 @@ fn operate(offer: &Offer, customer: &Name, service: Name, output: Output) -> Res
     let (route, payload) = (format!("customers/{customer}/upgrade"), Payload::of(&OfService { service }));
     let operation: Operation = offer.ask(&Method::POST, &route, &payload)?;
     Ok(follow_at(offer, &format!("operations/{}?customer={customer}", operation.id), operation, output)?.1)
+}
+
+/// Waits until all replicas work again. A service with a risk of its own may stay degraded.
+fn settle(offer: &Offer, name: &str, was_healthy: bool) -> Result<(), Trouble> {
+    let is_worse =
+        |it: &FleetService| it.state == State::Running && (it.missing > 0 || was_healthy && !it.is_healthy());
+    let began = Instant::now();
+    while let Some(after) = find(offer, name)?.filter(is_worse) {
+        if began.elapsed() > SETTLE_TIMEOUT {
+            let summary = after.summary.unwrap_or_default();
+            return Err(Trouble::new(format!("{name} is not healthy after its upgrade: {summary}")));
+        }
+        sleep(POLL);
+    }
+    Ok(())
 }
 
 /// Waits for the end of its open operation. `None` if the service is gone.
