@@ -9,16 +9,13 @@ from ..model.service import Backup, Model
 from ..project import NAME, PASSPHRASE
 from ..service import Service
 
-# An offer keeps the last five files, and an interrupted step makes two.
-_OFFERED_BACKUPS = 2
-
 
 def needs(model: Model) -> str | None:
     return None if model.backups else "backup"
 
 
 def run(service: Service, random: Random) -> None:
-    backup = random.choice(service.model.backups[-_OFFERED_BACKUPS if service.command.is_offered else 0 :])
+    backup = random.choice(service.model.backups)
     service.note(f"{backup.file} of {backup.protocol}")
     # So that the restore loses writes which the gateways remember.
     service.clients.wait_until_served()
@@ -26,7 +23,11 @@ def run(service: Service, random: Random) -> None:
     if service.command.is_offered:
         with service.clients.losing_idempotency_keys():
             service.command.stop_started()
-            _restore(service, backup)
+            if random.random() < 0.5:
+                service.note("which the offer has forgotten")
+                for kept in service.command.run("backups"):
+                    service.command.run("backups", "--remove", str(kept["id"]))
+            _restore(service, backup, "--name", NAME)
             service.start_gateways()
     else:
         _restore(service, backup, "--passphrase-file", PASSPHRASE)
