@@ -201,7 +201,10 @@ impl Provider for Places {
     fn wake<'a>(&'a self, handle: &'a Handle) -> Work<'a, ()> {
         Box::pin(async move {
             let Handle::Agent(away) = handle else { return Ok(()) };
-            self.find(away, &self.keys.current(&away.service)?).await.map(drop)
+            self.find(away, &self.keys.current(&away.service)?).await?;
+            // A look during the start of the agent has found it out of reach, so `up` would skip its replica.
+            self.link(away.agent).lock().await.silence = None;
+            Ok(())
         })
     }
 
