@@ -181,7 +181,11 @@ function Erase({ name, state }: Schema["Summary"]) {
         "Delete their state and the service key for good. Only backups stay.",
       ]}
       words={["down", name, "--erase", ...(keeps ? ["--keep-backup"] : [])]}
-      act={() => ask<Schema["Operation"]>(`services/${name}?keep_backup=${keeps}`, { method: "DELETE" })}
+      act={() =>
+        keeps
+          ? ask<Schema["Operation"]>(`services/${name}/backup-and-remove`, { method: "POST" })
+          : ask<Schema["Operation"]>(`services/${name}`, { method: "DELETE" })
+      }
     >
       {canKeep && <Choice label="Keep a last backup for seven days" isOn={keeps} onToggle={setWantsBackup} />}
     </Change>
