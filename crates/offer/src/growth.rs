@@ -1,7 +1,6 @@
 //! Grows the ledger into the tolerance that the zones allow: a zone for each replica, and with four zones a
 //! protocol that survives an intruder. It never shrinks.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use smr_cloud::Verdict;
@@ -11,7 +10,7 @@ use smr_plan::Blueprint;
 
 use crate::documents::LEDGER_RISK;
 use crate::server::{Failure, Server};
-use crate::tolerance::{self, BYZANTINE_ZONES, regrouped, zones};
+use crate::tolerance::{self, BYZANTINE_ZONES, regrouped, used_zones, zones};
 
 const TRY_EVERY: Duration = Duration::from_secs(300);
 
@@ -73,11 +72,6 @@ fn plan(here: &Blueprint, places: &[PlaceUse]) -> Option<Blueprint> {
     let whole = regrouped(here, BYZANTINE_ZONES, places).ok().filter(|it| used_zones(it) == BYZANTINE_ZONES);
     let next = whole.or_else(|| regrouped(here, here.replicas.into(), places).ok());
     next.filter(|next| used_zones(next) > used_zones(here))
-}
-
-fn used_zones(blueprint: &Blueprint) -> usize {
-    BTreeSet::from_iter((0..blueprint.replicas.into()).filter_map(|it| Some(&blueprint.place_of(it)?.zone)))
-        .len()
 }
 
 #[cfg(test)]

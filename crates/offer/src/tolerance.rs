@@ -14,9 +14,19 @@ pub(crate) const BYZANTINE_ZONES: usize = 4;
 
 /// The ledger `here` with the group for so many zones, at these places.
 pub(crate) fn regrouped(here: &Blueprint, zones: usize, places: &[PlaceUse]) -> Result<Blueprint, Refusal> {
-    let planned =
-        planning::plan(&Wanted::of(&description(zones), &[smr_offer_state::NAME]), Some(here), places);
-    Ok(here.with_group_of(&planned.map_err(|unplanned| unplanned.refusal)?.blueprint))
+    let with = |wish: &str| {
+        let text = description(zones) + wish;
+        let planned = planning::plan(&Wanted::of(&text, &[smr_offer_state::NAME]), Some(here), places);
+        planned.map(|it| here.with_group_of(&it.blueprint)).map_err(|unplanned| unplanned.refusal)
+    };
+    // Among places with regions or prices, the planner moves a replica only for a wish.
+    let (plain, spread) = (with("")?, with("survives = ['zone']"));
+    Ok(spread.ok().filter(|spread| used_zones(spread) > used_zones(&plain)).unwrap_or(plain))
+}
+
+pub(crate) fn used_zones(blueprint: &Blueprint) -> usize {
+    BTreeSet::from_iter((0..blueprint.replicas.into()).filter_map(|it| Some(&blueprint.place_of(it)?.zone)))
+        .len()
 }
 
 pub(crate) fn zones(places: &[PlaceUse]) -> usize {
