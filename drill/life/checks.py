@@ -1,9 +1,6 @@
 """Collects the observations that the model judges."""
 
-import re
-from contextlib import closing
 from datetime import timedelta
-from http.client import HTTPConnection, HTTPException
 from random import Random
 from typing import Any
 
@@ -61,21 +58,14 @@ def _checkpoint_forms(service: Service, replicas: list[Any]) -> None:
         if service.command.is_offered:
             # There the next regular checkpoint is minutes away, and a listing asks for one.
             service.command.run("timers", NAME, "--limit", "0")
-        late = next((replica for replica in replicas if stable_slot(replica["metrics"]) <= slot), None)
+        late = next((each for each in service.status()[1]["replicas"] if stable_slot(each) <= slot), None)
         return None if late is None else f"replica {late['id']} shows no stable checkpoint after slot {slot}"
 
     service.clients.wait(problem)
 
 
-def stable_slot(address: str) -> float:
-    try:
-        with closing(HTTPConnection(address, timeout=10)) as connection:
-            connection.request("GET", "/metrics")
-            page = connection.getresponse().read().decode()
-    except (OSError, HTTPException):
-        return 0
-    found = re.search(r"^smrcloud_checkpoint_slot\b.* (\S+)$", page, re.MULTILINE)
-    return float(found[1]) if found else 0
+def stable_slot(replica: Any) -> int:
+    return replica["checkpoint_slot"] or 0
 
 
 def _audit(service: Service) -> tuple[Audit, dict[str, int]]:

@@ -91,7 +91,7 @@ class Orders:
         slot = self._command.run("inspect", NAME)["slot"]
         _wait(
             f"a replica has no stable checkpoint of slot {slot}",
-            lambda: all(stable_slot(replica["metrics"]) >= slot for replica in members),
+            lambda: all(stable_slot(each) >= slot for each in self._command.run("status", NAME)["replicas"]),
         )
         return members
 

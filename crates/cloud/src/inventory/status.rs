@@ -108,6 +108,8 @@ pub struct ReplicaStatus {
     pub view: Option<View>,
     pub slot: Option<Slot>,
     pub digest: Option<Digest>,
+    /// Of its last stable checkpoint.
+    pub checkpoint_slot: Option<Slot>,
     /// Protection of the trusted core. `None` if the protocol uses no trusted cores.
     pub core: Option<CoreStatus>,
     pub core_stall: Option<Stall>,
@@ -251,6 +253,7 @@ fn replica(
         primary: status.is_some_and(|status| status.primary == seen.replica),
         view: status.map(|status| status.view),
         slot: status.map(|status| status.executed),
+        checkpoint_slot: status.map(|status| status.stable),
         digest: status.map(|status| status.digest),
         core: status.and_then(|status| status.core.clone()),
         core_stall: status.and_then(|status| status.core_stall),
