@@ -12,7 +12,7 @@ import type { Props } from "./tab";
 const KEPT = "The offer keeps the last five of each service, also after it is erased.";
 
 const RESTORING = [
-  "Plan a new service like the old one, which stays as it is.",
+  "Plan a new service like the old one. An existing service stays as it is.",
   "Start it with the state and the program of the backup, under a new service key.",
 ];
 

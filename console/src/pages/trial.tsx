@@ -182,8 +182,8 @@ function Answer({
       {proof ? (
         <>
           <p class="notice good">
-            <strong>Verified in this browser.</strong> The service key below has signed this answer, which no
-            single faulty replica can do. {facts}
+            <strong>Verified in this browser.</strong> The service key below has signed this answer. That
+            takes more replicas than the faults that the service survives. {facts}
           </p>
           <details>
             <summary>The proof</summary>
