@@ -36,6 +36,7 @@ pub(super) fn of(old: &Blueprint, state_bytes: u64) -> String {
         format!("name = \"{}\"\n", old.name),
         section("application", &application(old)),
         section("wish", &wish),
+        section("protocol", &json!({ "name": old.protocol })),
         section("scheduler", &scheduler),
         section("settings", &settings),
         access.map(|clients| section("access", &json!({ "clients": clients }))).unwrap_or_default(),
@@ -89,6 +90,8 @@ mod tests {
         let key = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
         for rest in [
             "builtin = 'kv'\n[wish]\n[access]\nclients = 'all'\n[settings]\ncheckpoint_slots = 1000",
+            "builtin = 'kv'\n[wish]\nagainst = 'crash'\n[protocol]\nname = 'mencius'",
+            "builtin = 'kv'\n[wish]\nfaults = 0",
             "program = 'p'\nconfirm = false\n[wish]\ntrusted_hardware = 'tpm'\n[scheduler]\nprimaries = 4\nsteps = 2",
             "image = 'i'\nstrict = false\n[wish]\nfaults = 2\n[access]\nclients = ['KEY']",
             "command = ['a', '\"']\nenv.A = '\\'\n[wish]\n[access.clients]\nann = { key = 'KEY', may = 'read' }",
