@@ -1,4 +1,4 @@
-//! Installs the packages that an [upload](crate::upload) lists and does not bring. Afterwards the upload
+//! Installs the packages that an [upload] lists and does not bring. Afterwards the upload
 //! looks as if it had brought them, so they become part of the release.
 //!
 //! ```text
