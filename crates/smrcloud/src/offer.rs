@@ -23,7 +23,7 @@ use ureq::http::{Method, Request, Response, StatusCode};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::{Agent, Body, SendBody};
 
-pub(crate) use login::{Login, client_key_file};
+pub(crate) use login::{Login, client_key_file, public_client_key};
 
 use self::attempts::{Attempts, Effect, Failure};
 use crate::output::{Output, Trouble};

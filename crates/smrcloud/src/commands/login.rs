@@ -13,9 +13,8 @@ use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use crate::arguments::own_name;
-use crate::client_key::ClientKey;
 use crate::input;
-use crate::offer::{self, Offer, client_key_file};
+use crate::offer::{self, Offer, public_client_key};
 use crate::output::{Output, Trouble};
 
 const TOKEN_BYTES_MAX: usize = 1 << 10;
@@ -61,7 +60,7 @@ impl Login {
         })?;
         let identity = offer.get("account")?;
         offer.login.store()?;
-        let client_key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
+        let client_key = public_client_key()?;
         output.result(&LoggedIn { url: offer.url().to_owned(), identity, client_key }, words)?;
         Ok(ExitCode::SUCCESS)
     }

@@ -4,9 +4,11 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use smr_crypto::PublicKey;
 use smr_os::files::{self, Secrecy};
 use ureq::http::Uri;
 
+use crate::client_key::ClientKey;
 use crate::output::Trouble;
 use crate::services;
 
@@ -80,6 +82,11 @@ impl Login {
 /// The client key that a new service at an offer lets in, unless its description lists others.
 pub(crate) fn client_key_file() -> Result<PathBuf, Trouble> {
     Ok(services::home()?.path().join("client.key"))
+}
+
+/// Makes the key in [`client_key_file`] if there is none.
+pub(crate) fn public_client_key() -> Result<PublicKey, Trouble> {
+    Ok(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public())
 }
 
 fn all() -> Result<Vec<Login>, Trouble> {

@@ -9,8 +9,7 @@ use smr_text::layout::fitted;
 
 use super::{At, path};
 use crate::administration::Administration;
-use crate::client_key::ClientKey;
-use crate::offer::client_key_file;
+use crate::offer::public_client_key;
 use crate::output::{Output, Trouble};
 
 const POLL: Duration = Duration::from_secs(1);
@@ -19,7 +18,7 @@ impl At<'_> {
     pub(super) fn admit_owner(&self, service: &str) -> Result<(), Trouble> {
         // A lesser role gets no list, and an earlier server has none. The service itself decides then.
         let Ok(list) = self.offer.get::<ClientList>(&path(service, "/clients")?) else { return Ok(()) };
-        let key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
+        let key = public_client_key()?;
         if !list.admits_owners || list.keys.iter().flatten().any(|listed| *listed == key.to_string()) {
             return Ok(());
         }

@@ -18,8 +18,7 @@ use ureq::http::Method;
 use super::super::restore::Restore;
 use super::submission::words;
 use super::{At, path, refuse_flags};
-use crate::client_key::ClientKey;
-use crate::offer::{Payload, client_key_file};
+use crate::offer::{Payload, public_client_key};
 use crate::output::Trouble;
 use crate::{input, services};
 
@@ -72,7 +71,7 @@ impl At<'_> {
         let (backup, builds) =
             Backup::read_with_program(&restore.file, file, &services::home()?).map_err(Trouble::new)?;
         let (mut old, name) = (backup.record().blueprint.clone(), name.map(services::name).transpose()?);
-        let key = ClientKey::read_or_make(&client_key_file()?)?.0.identity().public();
+        let key = public_client_key()?;
         let (text, program) = match &restore.to {
             Some(to) => (input::text(to, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?, None),
             None if name.is_none() && smr_offer::id_in(&old.name).is_some() => {

@@ -24,8 +24,7 @@ use super::super::{apply, plan, up};
 use super::{At, path, refuse_flags};
 use crate::administration::{Administration, show, with_fields};
 use crate::callee::Callee;
-use crate::client_key::ClientKey;
-use crate::offer::{Payload, client_key_file};
+use crate::offer::{Payload, public_client_key};
 use crate::output::Trouble;
 use crate::{calibration_file, input, services};
 
@@ -126,7 +125,7 @@ impl At<'_> {
             cost,
             millicores,
             memory_bytes: size.memory.or(submission.memory_bytes),
-            client_key: Some(ClientKey::read_or_make(&client_key_file()?)?.0.identity().public().to_string()),
+            client_key: Some(public_client_key()?.to_string()),
             ..submission
         })
     }
