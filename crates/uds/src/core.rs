@@ -34,6 +34,7 @@ mod limits;
 mod list;
 mod lock;
 mod objects;
+mod quotas;
 mod round;
 mod schedule;
 mod trace;
@@ -47,6 +48,8 @@ use limits::{Limits, Times};
 use list::{Entry, List, Marker, Node};
 use lock::{Hold, Lock};
 use objects::Objects;
+use quotas::Quotas;
+pub use quotas::WaitQuota;
 use round::Round;
 use trace::{Chain, Trace};
 use turns::Turn;
@@ -73,6 +76,7 @@ pub struct Core {
     barriers: Objects<Barrier>,
     keys: KeyTable,
     limits: Limits,
+    quotas: Quotas,
     /// The numbers of the waiting tasks that restart, by the numbers of their waits.
     recallable: std::collections::BTreeMap<u64, u64>,
     round: Round,
@@ -137,6 +141,7 @@ impl Core {
             keys: KeyTable::default(),
             recallable: std::collections::BTreeMap::new(),
             limits: Limits::new(),
+            quotas: Quotas::default(),
             round: Round::new(config.primaries, config.order),
             suspended: false,
             counts: Counts::default(),
@@ -407,6 +412,7 @@ impl Core {
             wait: 0,
             waits_on: None,
             times: parent.map_or(Times::UNKNOWN, |parent| self.tasks[parent].times.of_child()),
+            quota: None,
             spawned: parent.is_some(),
             counted: parent.is_none(),
             walk: 0,
@@ -592,7 +598,7 @@ pub enum Effect {
 pub enum Denial {
     /// The task was the youngest of a cycle of waits, or needed the help of tasks behind a suspension marker.
     Deadlock,
-    /// `waiting_max` tasks wait already.
+    /// `waiting_max` tasks wait already, or the task's [`WaitQuota`] is used up.
     TooManyWaiting,
     /// `spawned_max` spawned tasks live already.
     TooManySpawned,
@@ -697,6 +703,7 @@ struct Task {
     wait: u64,
     waits_on: Option<ConditionId>,
     times: Times,
+    quota: Option<WaitQuota>,
     spawned: bool,
     /// Whether it counts against `tasks_max`.
     counted: bool,

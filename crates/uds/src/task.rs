@@ -58,7 +58,8 @@ pub enum Fault {
     /// It asked for more permits than the semaphore has.
     #[error("it asked for more permits than the semaphore has")]
     TooManyPermits,
-    /// It had to wait on a condition or at a barrier while `waiting_max` tasks waited already.
+    /// It had to wait on a condition or at a barrier while `waiting_max` tasks waited already, or
+    /// beyond its [quota](crate::WaitQuota).
     #[error("too many tasks wait already")]
     TooManyWaiting,
     /// It spawned a task while `spawned_max` spawned tasks were live.

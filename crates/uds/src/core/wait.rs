@@ -42,7 +42,7 @@ impl Core {
         then: Then,
         effects: &mut Vec<Effect>,
     ) {
-        if self.counts.waiting >= self.config.waiting_max {
+        if !self.may_wait(index) {
             return self.deny(index, Denial::TooManyWaiting, effects);
         }
         let record = &mut self.conditions[condition.0];
@@ -86,12 +86,12 @@ impl Core {
     /// Lets a primary arrive at a barrier in its turn.
     pub(super) fn arrive(&mut self, index: usize, barrier: BarrierId, effects: &mut Vec<Effect>) {
         let by = Some(self.id(index));
-        let record = &mut self.barriers[barrier.0];
+        let record = &self.barriers[barrier.0];
         let last = record.arrived.len() + 1 >= record.parties;
-        if !last && self.counts.waiting >= self.config.waiting_max {
+        if !last && !self.may_wait(index) {
             return self.deny(index, Denial::TooManyWaiting, effects);
         }
-        let task = &self.tasks[index];
+        let (task, record) = (&self.tasks[index], &mut self.barriers[barrier.0]);
         self.trace.grant(&mut record.chain, task.rank.unwrap_or(u64::MAX), task.step);
         if !last {
             record.arrived.push(index);
@@ -166,6 +166,7 @@ impl Core {
         self.round.progress = true;
         self.counts.waits += 1;
         self.counts.waiting += 1;
+        self.quotas.begin_wait(task.quota);
         self.counts.live -= 1;
         self.counts.ranked_live -= 1;
         effects.push(Effect::Waits(self.id(index)));
@@ -177,6 +178,7 @@ impl Core {
         self.recallable.remove(&self.tasks[index].wait);
         self.tasks[index].waits_on = None;
         self.counts.waiting -= 1;
+        self.quotas.end_wait(self.tasks[index].quota);
         self.counts.live += 1;
         self.counts.ranked_live += 1;
     }

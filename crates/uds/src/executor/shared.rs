@@ -227,12 +227,16 @@ impl Shared {
     /// Passes the request at which a task stopped to the core. Returns the task to poll next.
     pub(crate) fn ask<C: Choose>(&self, mut body: Body, op: Op, choose: &mut C) -> Option<Body> {
         let (task, times, keys) = (body.stand.task, body.stand.times, body.stand.keys.take());
+        let quota = body.stand.quota.take();
         let mut state = self.lock();
         state.hear(&body.stand);
         state.park(body);
         let State { core, effects, .. } = &mut **state;
         if let Some(times) = times {
             core.set_time(task, times.now, times.until.min(times.limit)).expect("a polled task runs");
+        }
+        if let Some(quota) = quota {
+            core.set_wait_quota(task, quota).expect("a polled task runs");
         }
         let asked = match keys {
             None => core.request(task, op, effects),

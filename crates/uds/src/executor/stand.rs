@@ -93,6 +93,8 @@ pub(crate) struct Stand {
     pub(crate) kind: Kind,
     /// `None` until the task sets its time.
     pub(crate) times: Option<Times>,
+    /// The next request passes it to the core.
+    pub(crate) quota: Option<crate::core::WaitQuota>,
     /// The future is being dropped, to be made again.
     restarting: bool,
     /// How many more requests may be granted within this poll. 0 where a try is not worthwhile.
@@ -138,6 +140,7 @@ impl Stand {
             wrote: false,
             kind,
             times: None,
+            quota: None,
             restarting: false,
             streak: 0,
         }
