@@ -7,6 +7,7 @@
 pub mod declared;
 mod named_timers;
 pub(crate) mod reading;
+mod user;
 
 use std::fmt;
 use std::future::Future;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use smr_crypto::Digest;
+use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Timestamp};
 
 use crate::behaviour::Behaviour;
@@ -27,6 +29,7 @@ use declared::{Declared, Origin};
 pub use crate::place::Place;
 pub use crate::state::RestoreError;
 pub use named_timers::{TimerError, TimerView};
+pub use user::User;
 
 /// A deterministic application. Every replica runs it on the same commands in the same order.
 pub trait Application: Send + Sync + 'static {
@@ -189,6 +192,7 @@ pub trait Application: Send + Sync + 'static {
 /// every replica.
 pub struct Context {
     caller: ClientId,
+    visitor: Option<Arc<Visitor>>,
     now: Timestamp,
     decided: Timestamp,
     place: Place,
@@ -202,9 +206,8 @@ pub(crate) trait Surroundings: Send + Sync {
     /// That of the command's block.
     fn behaviour(&self) -> Behaviour;
 
-    /// Starts a command now, at `place`. With `parent`, it runs only if that command commits.
-    fn spawn(&self, place: Place, caller: ClientId, command: Vec<u8>, parent: Option<Committed>)
-    -> Asked<'_>;
+    /// Starts a child of `ctx` now, at `place`. With `parent`, it runs only if that command commits.
+    fn spawn(&self, place: Place, ctx: &Context, command: Vec<u8>, parent: Option<Committed>) -> Asked<'_>;
 
     /// `None` if the host is gone.
     fn timers(&self) -> Option<Arc<Timers>>;
@@ -268,6 +271,7 @@ impl Context {
         Context {
             caller,
             now,
+            visitor: None,
             decided: now,
             place,
             rngs: AtomicU64::new(0),
@@ -303,7 +307,7 @@ impl Context {
         }
         let place = self.child()?;
         let Some(transaction) = Transaction::current() else {
-            return surroundings.spawn(place, self.caller, command, None).await;
+            return surroundings.spawn(place, self, command, None).await;
         };
         transaction.start(Further { due: None, place, command });
         Ok(())
@@ -317,7 +321,7 @@ impl Context {
         command: Vec<u8>,
     ) -> Result<(), Unavailable> {
         let surroundings = self.surroundings.as_ref().ok_or(Unavailable::NoHost)?;
-        surroundings.spawn(place, self.caller, command, Some(parent)).await
+        surroundings.spawn(place, self, command, Some(parent)).await
     }
 
     /// Starts another command of the same client after `delay_ms` milliseconds of agreed time, at the
@@ -392,7 +396,8 @@ impl Context {
         self.behaviour() >= Behaviour::V0_3_0
     }
 
-    /// The client that signed the command. Commands that it starts have the same client.
+    /// The client that signed the command, or the id of a visitor from the web. Commands that it starts have
+    /// the same caller.
     #[must_use]
     pub fn caller(&self) -> ClientId {
         self.caller

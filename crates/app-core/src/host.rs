@@ -27,6 +27,7 @@ pub mod swap;
 pub mod tentative;
 pub mod timers;
 mod times;
+mod visitors;
 mod work;
 
 use std::ops::Range;
@@ -36,7 +37,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use smr_uds::{Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::stream::{self, Answer, StreamError};
-use smr_wire::{ClientId, Slot, Timestamp, delivery};
+use smr_wire::{Slot, Timestamp, delivery};
 
 pub use crate::application::JsonNumbers;
 use crate::application::{
@@ -92,6 +93,7 @@ impl<A: Application> Host<A> {
         }
         let mut queue = ExecutionQueue::new(&config);
         queue.has_streams = application.state().is_some_and(State::has_streams);
+        queue.exposed_streams = application.state().map(State::exposed_streams).unwrap_or_default();
         assert!(application.atomic() || !queue.has_streams, "{STREAMS_NEED_ATOMIC}");
         let queue = Mutex::new(queue);
         let timers = Arc::new(Timers::new(application.atomic()));
@@ -204,8 +206,10 @@ impl<A: Application> AnyHost for Host<A> {
         }
         let Inner { application, config, .. } = &*self.0;
         let mut room = config.slot_reply_bytes_max as usize;
-        let answer = |HostCommand { caller, command }: &HostCommand| {
-            let read = || application.read_at_rest(command).map(|read| read(*caller));
+        let answer = |given: &HostCommand| {
+            // This path knows no declarations, so the log has to judge a visitor.
+            let (None, command) = given.split() else { return None };
+            let read = || application.read_at_rest(command).map(|read| read(given.caller));
             let reply = catch_unwind(AssertUnwindSafe(read)).ok()??;
             room = room.checked_sub(reply.len())?;
             (reply.len() <= config.reply_bytes_max as usize).then_some(reply)
@@ -452,10 +456,8 @@ impl<A: Application> Inner<A> {
         let is_paused = queue.is_paused(&activity);
         drop(queue);
         let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, behaviour });
-        let PendingCommand { caller, place, times, .. } = activity.pending();
-        let decided = times.map_or(now, |times| times.decided);
-        let context = Context::hosted(*caller, now, place.clone(), surroundings);
-        Some(Begun { context: context.decided_at(decided), activity, atomic: self.atomic.clone(), is_paused })
+        let context = activity.pending().context(now, surroundings);
+        Some(Begun { context, activity, atomic: self.atomic.clone(), is_paused })
     }
 
     fn ended(self: &Arc<Self>, ticket: Ticket, end: TaskEnd<Reply>) {
@@ -500,6 +502,12 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
     }
     let PendingCommand { command, times, allowed, .. } = activity.pending();
     times.map_or(Ok(()), |times| times.begin(context.now()))?;
+    if let Some(visitor) = context.visitor() {
+        if let Some(refusal) = visitors::stream_refusal(application.state(), visitor, command) {
+            return Ok(refusal);
+        }
+        smr_uds::set_wait_quota(visitors::wait_quota(visitor, context.caller()));
+    }
     if let Some(request) = stream::Request::of(command).filter(|_| context.has_rules_of_0_3_0()) {
         if !allowed.includes_verb(&request.verb) {
             return Err(CommandFault::ReadsOnly);
@@ -599,14 +607,11 @@ impl<A: Application> Surroundings for Around<A> {
         self.behaviour
     }
 
-    fn spawn(
-        &self,
-        place: Place,
-        caller: ClientId,
-        command: Vec<u8>,
-        parent: Option<Committed>,
-    ) -> Asked<'_> {
-        Box::pin(self.start(PendingCommand::child(place, caller, command), Starter::Command(parent)))
+    fn spawn(&self, place: Place, ctx: &Context, command: Vec<u8>, parent: Option<Committed>) -> Asked<'_> {
+        let child = PendingCommand::child(place, ctx.caller(), command);
+        Box::pin(
+            self.start(PendingCommand { visitor: ctx.shared_visitor(), ..child }, Starter::Command(parent)),
+        )
     }
 
     fn timers(&self) -> Option<Arc<Timers>> {

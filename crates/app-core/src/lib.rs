@@ -17,7 +17,9 @@ mod timers;
 mod writes;
 
 pub use application::declared::{self, Origin};
-pub use application::{Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable};
+pub use application::{
+    Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable, User,
+};
 pub use behaviour::Behaviour;
 pub use host::{
     AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,

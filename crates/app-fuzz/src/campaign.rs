@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use smr_commands::form;
 use smr_plan::ProgramCost;
 use smr_trial::{Printed, TrialError};
 
+use crate::callers::Callers;
 use crate::cost::CostMeter;
 use crate::generator::{Generator, Verbs};
 use crate::history::{Call, History, Renamed, Step, calls, shown};
@@ -63,11 +63,11 @@ impl Campaign<'_> {
     pub fn start(subject: &Subject, seed: u64, budget: Budget) -> Result<Campaign<'_>, TrialError> {
         let deadline = Instant::now() + budget.time + budget.grace;
         let mut lab = Lab::start(subject, Printed::Hidden, deadline)?;
-        let [catalog, help, unknown] =
-            [form::CATALOG, b"help", NO_VERB.as_bytes()].map(|it| lab.ask([0; 32], it));
-        let catalog = serde_json::from_slice(&catalog?).ok();
-        let mut generator =
-            Generator::new(seed, Verbs::new(catalog, &help?, unknown?, &subject.sources.words), subject);
+        let catalog = lab.catalog()?;
+        let [help, unknown] = [b"help".as_slice(), NO_VERB.as_bytes()].map(|it| lab.ask([0; 32], it));
+        let callers = Callers::new(catalog.as_ref(), &subject.sources);
+        let verbs = Verbs::new(catalog, &help?, unknown?, &subject.sources.words);
+        let mut generator = Generator::new(seed, verbs, callers, subject);
         lab.invariants.iter().for_each(|verb| generator.avoid(verb));
         Ok(Campaign {
             report: Report { seed, invariants: lab.invariants.clone(), ..Report::default() },
@@ -110,7 +110,8 @@ impl Campaign<'_> {
     /// Measures the verbs that have succeeded in the run, for about `time` and at most until `deadline`.
     #[must_use]
     pub fn measure(mut self, time: Duration, deadline: Instant) -> Option<ProgramCost> {
-        CostMeter::in_lab(&mut self.lab, deadline).ok()?.generated(&mut self.generator, time)
+        let meter = CostMeter::in_lab(&mut self.lab, self.generator.callers.clone(), deadline).ok()?;
+        meter.generated(&mut self.generator, time)
     }
 
     fn has_budget(&self) -> bool {

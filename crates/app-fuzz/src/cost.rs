@@ -11,9 +11,10 @@ use smr_plan::cost::{ProgramCost, Source, VERBS_MAX, VerbCost, is_verb};
 use smr_trial::{Printed, Stopwatch, Times, TrialError, Tried};
 use smr_wire::client::is_error;
 
+use crate::callers::Callers;
 use crate::generator::Generator;
 use crate::history::{Call, Step, shown};
-use crate::lab::{Lab, Subject, host_command, success};
+use crate::lab::{Lab, Subject, success};
 
 /// The commands of a full slot.
 pub const SLOT_COMMANDS: usize = 64;
@@ -28,6 +29,7 @@ const SEARCHES: u32 = 3;
 pub struct CostMeter {
     stopwatch: Stopwatch,
     subject: Subject,
+    callers: Callers,
     deadline: Instant,
     verbs: BTreeMap<String, Samples>,
 }
@@ -46,7 +48,8 @@ impl CostMeter {
         (time, deadline): (Duration, Instant),
     ) -> Result<(ProgramCost, Vec<String>), TrialError> {
         let mut lab = Lab::start(subject, Printed::Hidden, deadline)?;
-        let mut meter = CostMeter::in_lab(&mut lab, deadline)?;
+        let callers = Callers::new(lab.catalog()?.as_ref(), &subject.sources);
+        let mut meter = CostMeter::in_lab(&mut lab, callers, deadline)?;
         for command in setup {
             let (tried, _) = meter.execute(std::slice::from_ref(&command))?;
             without_failure(&tried)?;
@@ -76,10 +79,15 @@ impl CostMeter {
         Ok((cost, refused.into_iter().map(str::to_owned).collect()))
     }
 
-    pub(crate) fn in_lab(lab: &mut Lab<'_>, deadline: Instant) -> Result<CostMeter, TrialError> {
+    pub(crate) fn in_lab(
+        lab: &mut Lab<'_>,
+        callers: Callers,
+        deadline: Instant,
+    ) -> Result<CostMeter, TrialError> {
         Ok(CostMeter {
             stopwatch: lab.stopwatch(deadline)?,
             subject: lab.subject.clone(),
+            callers,
             deadline,
             verbs: BTreeMap::new(),
         })
@@ -154,7 +162,9 @@ impl CostMeter {
         if self.subject.is_cancelled() || Instant::now() >= self.deadline {
             return Err(TrialError::Deadline);
         }
-        self.stopwatch.execute(commands.iter().map(|command| host_command([0; 32], command)).collect())
+        // One user gives all commands, because it has to own what the setup has created.
+        let given = commands.iter().map(|command| self.callers.fitting(command, 0).command(command));
+        self.stopwatch.execute(given.collect())
     }
 
     fn finish(self, source: Source, weight: impl Fn(&str) -> Option<u32>) -> Option<ProgramCost> {

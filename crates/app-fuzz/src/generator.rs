@@ -15,6 +15,7 @@ use fastrand::Rng;
 use smr_trial::Tried;
 
 use crate::calendar::DAY_MS;
+use crate::callers::Callers;
 use crate::history::{Call, History, Step, calls, command_of, tokens};
 use crate::lab::{Subject, answer, success};
 use crate::report::Tally;
@@ -32,6 +33,7 @@ const PASSES_MS: [u64; 8] = [1, 1000, 60_000, 1_000_000, 7_200_000, DAY_MS, 31 *
 pub(crate) struct Generator {
     rng: Rng,
     verbs: Verbs,
+    pub(crate) callers: Callers,
     values: Values,
     command_bytes_max: usize,
     /// Verbs with a finding, and invariants.
@@ -51,13 +53,14 @@ pub(crate) struct Generator {
 }
 
 impl Generator {
-    pub(crate) fn new(seed: u64, verbs: Verbs, subject: &Subject) -> Generator {
+    pub(crate) fn new(seed: u64, verbs: Verbs, callers: Callers, subject: &Subject) -> Generator {
         let mut rng = Rng::with_seed(seed);
         Generator {
             values: Values::new(rng.fork(), &subject.sources, verbs.schemas.clone()),
             command_bytes_max: subject.command_bytes_max,
             rng,
             verbs,
+            callers,
             avoided: BTreeSet::new(),
             favoured: Vec::new(),
             creators: BTreeSet::new(),
@@ -149,7 +152,7 @@ impl Generator {
             _ => self.command().unwrap_or_else(|| self.values.hostile_word()),
         };
         command.truncate(self.command_bytes_max);
-        Call::new(self.rng.u8(..self.clients), command)
+        Call::new(self.callers.fitting(&command, self.rng.u8(..self.clients)), command)
     }
 
     /// Begins a history without unusual values. Returns the verbs that have succeeded, each after those
@@ -274,7 +277,8 @@ mod tests {
         let verbs = Verbs::new(None, b"", b"error: unknown".into(), &sources.words);
         let mut subject = Subject::new(Vec::new(), sources);
         subject.command_bytes_max = 30;
-        let (mut generator, mut commands) = (Generator::new(seed, verbs, &subject), Vec::new());
+        let (mut generator, mut commands) =
+            (Generator::new(seed, verbs, Callers::default(), &subject), Vec::new());
         for history in 0..40 {
             generator.begin();
             let id = format!("t{history}x");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use smr_app::declared::MARK;
 use smr_app::text::{Words, write_word};
+use smr_trial::Caller;
 
 /// The first directive of a script that runs with the processes and checks of the fuzzer.
 pub const HEADER: &str = "!fuzz";
@@ -46,10 +47,10 @@ impl Step {
     }
 }
 
-/// A command of a client.
+/// A command of a client or a visitor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Call {
-    pub(crate) client: u8,
+    pub(crate) caller: Caller,
     pub(crate) command: Vec<u8>,
     /// The [`tokens`] of its reply when it last ran. `None` if it was refused or failed.
     pub(crate) reply: Option<Vec<String>>,
@@ -60,8 +61,8 @@ pub struct Call {
 impl Call {
     /// A command that has not run yet.
     #[must_use]
-    pub fn new(client: u8, command: Vec<u8>) -> Call {
-        Call { client, command, reply: None, writes: false }
+    pub fn new(caller: impl Into<Caller>, command: Vec<u8>) -> Call {
+        Call { caller: caller.into(), command, reply: None, writes: false }
     }
 
     pub(crate) fn verb(&self) -> String {
@@ -150,7 +151,7 @@ impl Renamed {
 }
 
 pub(crate) fn script(history: &[Step]) -> String {
-    let (mut lines, mut client) = (vec![HEADER.to_owned()], 0);
+    let (mut lines, mut caller) = (vec![HEADER.to_owned()], &Caller::Client(0));
     for step in history {
         match step {
             Step::PassMs(time_ms) => lines.push(format!("!pass {time_ms}ms")),
@@ -159,8 +160,8 @@ pub(crate) fn script(history: &[Step]) -> String {
             Step::Reload => lines.push("!reload".to_owned()),
             Step::Slot(calls) => {
                 for (number, call) in (1..).zip(calls) {
-                    if std::mem::replace(&mut client, call.client) != call.client {
-                        lines.push(format!("!as {client}"));
+                    if std::mem::replace(&mut caller, &call.caller) != &call.caller {
+                        lines.push(caller.to_string());
                     }
                     lines.push(match (line_of(&call.command), number < calls.len()) {
                         (Some(line), false) => line.to_owned(),

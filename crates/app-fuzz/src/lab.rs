@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use smr_app::declared::fault_in;
 use smr_app::{CommandOutcome, HostCommand};
 use smr_commands::invariants::{self, CHECKER};
+use smr_commands::{Catalog, form};
 use smr_crypto::PublicKey;
 use smr_trial::interleavings::Schedule;
 use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Stopwatch, Trial, TrialError, Tried};
@@ -188,6 +189,11 @@ impl Lab<'_> {
         Ok(Vec::new())
     }
 
+    /// `None` if the program declares no commands.
+    pub(crate) fn catalog(&mut self) -> Result<Option<Catalog>, TrialError> {
+        Ok(serde_json::from_slice(&self.ask([0; 32], form::CATALOG)?).ok())
+    }
+
     /// Hands over the processes, in the initial state.
     pub(crate) fn stopwatch(&mut self, deadline: Instant) -> Result<Stopwatch, TrialError> {
         self.limits.deadline = deadline;
@@ -361,7 +367,7 @@ impl Lab<'_> {
 fn perform(trial: &mut Trial, step: &Step) -> Result<Tried, TrialError> {
     match step {
         Step::Slot(calls) => {
-            trial.execute(calls.iter().map(|call| host_command([call.client; 32], &call.command)).collect())
+            trial.execute(calls.iter().map(|call| call.caller.command(&call.command)).collect())
         }
         Step::PassMs(time_ms) => trial.skip(*time_ms),
         Step::KillAfter(steps) => trial.kill_after(*steps).map(|()| Tried::default()),
@@ -370,7 +376,7 @@ fn perform(trial: &mut Trial, step: &Step) -> Result<Tried, TrialError> {
     }
 }
 
-pub(crate) fn host_command(client: [u8; 32], command: &[u8]) -> HostCommand {
+fn host_command(client: [u8; 32], command: &[u8]) -> HostCommand {
     HostCommand { caller: ClientId(PublicKey(client)), command: command.to_vec() }
 }
 

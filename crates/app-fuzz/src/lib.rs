@@ -11,6 +11,7 @@
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 mod calendar;
+mod callers;
 mod campaign;
 mod cost;
 mod generator;

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use smr_trial::Caller;
+
 use crate::history::{Call, History, Step, calls, script};
 use crate::sources::distinct;
 
@@ -121,7 +123,12 @@ impl Shrinker<'_> {
     }
 
     fn simplify(&mut self) {
-        self.try_changing(|call| call.client = 0);
+        // A visitor stays, because its handler may fail for another reason without a user.
+        self.try_changing(|call| {
+            if let Caller::Client(number) = &mut call.caller {
+                *number = 0;
+            }
+        });
         for command in distinct(calls(&self.best).map(|call| call.command.clone())) {
             self.try_changing(|call| {
                 if call.command == command {

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::Value;
+use smr_wire::web::Allow;
 
-use crate::declaration::Builds;
+use crate::allow;
+use crate::declaration::{Builds, Stream};
 use crate::json::Json;
 use crate::schema::Schemas;
 use crate::verb::{Input, Verb};
@@ -15,7 +17,10 @@ use crate::verb::{Input, Verb};
 pub struct Catalog {
     /// By verb.
     pub commands: BTreeMap<String, Listed>,
-    /// The schemas to which the commands refer.
+    /// The streams that the web can read, by name.
+    #[serde(default)]
+    pub streams: BTreeMap<String, ListedStream>,
+    /// The schemas to which the commands and streams refer.
     pub schemas: BTreeMap<String, Value>,
 }
 
@@ -30,29 +35,80 @@ pub struct Listed {
     pub arguments: Value,
     /// The schema of the reply to the named form.
     pub result: Value,
+    /// `None` if the web cannot reach it.
+    #[serde(default, deserialize_with = "allow::read")]
+    pub allow: Option<Allow>,
+    /// The catalog states this only with `allow`.
+    #[serde(default)]
+    pub reads_only: bool,
 }
 
-/// The catalog as JSON text. It leaves out the schemas that only private commands use.
+/// A stream that the web can read.
+#[derive(Clone, PartialEq, Debug, Deserialize)]
+pub struct ListedStream {
+    /// Its readers.
+    #[serde(deserialize_with = "allow::read")]
+    pub allow: Allow,
+    /// The schema of an event.
+    pub event: Value,
+}
+
+/// A stream with `allow`, checked.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Exposed {
+    name: String,
+    allow: Allow,
+    event: Option<Json>,
+}
+
+impl Exposed {
+    pub(crate) fn new(
+        Stream { name, allow, event_schema }: Stream,
+        schemas: &Schemas,
+    ) -> Result<Exposed, String> {
+        allow::check(&allow).map_err(|why| format!("stream `{name}`: {why}"))?;
+        let event = (!event_schema.is_empty()).then(|| schemas.read(&event_schema)).transpose();
+        let event = event.map_err(|why| format!("stream `{name}`: the schema of its events {why}"))?;
+        Ok(Exposed { name, allow, event })
+    }
+
+    fn listed(&self, builds: Builds) -> Json {
+        let event = self.event.clone().filter(|_| builds == Builds::One).unwrap_or_else(|| Json::object([]));
+        Json::object([("allow", allow::write(&self.allow)), ("event", event)])
+    }
+}
+
+/// The catalog as JSON text. It leaves out the schemas that only other verbs use. A program without `allow`
+/// gets the bytes of release 0.3.0.
 pub(crate) fn write<'a>(
     verbs: impl Iterator<Item = (&'a str, &'a Verb)>,
+    streams: &[Exposed],
     schemas: &Schemas,
     builds: Builds,
 ) -> String {
-    let commands: Vec<(&str, Json)> = verbs.map(|(name, verb)| (name, listed(verb, builds))).collect();
+    let commands = Vec::from_iter(verbs.map(|(name, verb)| (name, listed(verb, builds))));
+    let streams = Vec::from_iter(streams.iter().map(|stream| (stream.name.as_str(), stream.listed(builds))));
     let roots = commands.iter().flat_map(|(_, listed)| [listed.get("arguments"), listed.get("result")]);
+    let roots = roots.chain(streams.iter().map(|(_, listed)| listed.get("event")));
     let used = schemas.reachable(roots.flatten().collect());
     let schemas = Json::object(used.into_iter().map(|(name, schema)| (name, schema.clone())));
-    Json::object([("commands", Json::object(commands)), ("schemas", schemas)]).to_string()
+    let mut fields = vec![("commands", Json::object(commands)), ("schemas", schemas)];
+    fields.extend((!streams.is_empty()).then(|| ("streams", Json::object(streams))));
+    Json::object(fields).to_string()
 }
 
 fn listed(verb: &Verb, builds: Builds) -> Json {
     let own = (builds == Builds::One).then_some(verb);
-    Json::object([
+    let mut fields = vec![
         ("usage", text(&verb.declared.usage)),
         ("description", text(own.map_or("", |verb| verb.declared.description.trim()))),
         ("arguments", arguments(verb, builds)),
         ("result", own.and_then(|verb| verb.result.clone()).unwrap_or_else(|| Json::object([]))),
-    ])
+    ];
+    if let Some(allow) = &verb.declared.allow {
+        fields.extend([("allow", allow::write(allow)), ("reads_only", Json::Bool(verb.declared.reads_only))]);
+    }
+    Json::object(fields)
 }
 
 fn arguments(verb: &Verb, builds: Builds) -> Json {

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::Context;
-use smr_app::declared::{MARK, Origin};
+use smr_app::declared::Origin;
 use smr_app::text::Words;
 use smr_wire::client::ERROR_PREFIX;
 
+use crate::catalog::Exposed;
 use crate::declaration::{Builds, Declaration, Others};
 use crate::form::{Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
 use crate::json::Json;
+use crate::rules::Rules;
 use crate::schema::Schemas;
 use crate::verb::{Arguments, Read, Verb};
 use crate::{catalog, help, invariants};
@@ -18,41 +20,11 @@ use crate::{catalog, help, invariants};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Commands {
     verbs: BTreeMap<String, Verb>,
+    streams: Vec<Exposed>,
     schemas: Schemas,
     others: Others,
     builds: Builds,
     is_strict: bool,
-}
-
-/// The rules by which a command is read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Rules {
-    /// A client's command before version 10. It has only words.
-    Words,
-    /// A client's command.
-    Client,
-    /// A command of a timer or of another command. It has only words, and may have a private verb.
-    Program,
-    /// A command of [`invariants::CHECKER`]. It has only words, and may be a private invariant.
-    Checker,
-}
-
-impl Rules {
-    /// The rules for the command that runs in `ctx`.
-    #[must_use]
-    pub fn of(ctx: &Context) -> Rules {
-        match Origin::of(ctx.place()) {
-            Origin::Client if !ctx.has_rules_of_0_3_0() => Rules::Words,
-            Origin::Client if ctx.caller().0.0 == invariants::CHECKER => Rules::Checker,
-            origin => origin.into(),
-        }
-    }
-}
-
-impl From<Origin> for Rules {
-    fn from(origin: Origin) -> Rules {
-        if origin == Origin::Client { Rules::Client } else { Rules::Program }
-    }
 }
 
 /// What a command means, unless it is refused.
@@ -95,7 +67,9 @@ impl Commands {
     ///
     /// # Errors
     /// The reason, for the author of the program.
-    pub fn new(Declaration { commands, schemas, others, builds }: Declaration) -> Result<Commands, String> {
+    pub fn new(
+        Declaration { commands, streams, schemas, others, builds }: Declaration,
+    ) -> Result<Commands, String> {
         let (schemas, mut verbs) = (Schemas::new(&schemas)?, BTreeMap::new());
         for (index, command) in (0..).zip(commands) {
             let name = command.usage.split_whitespace().next().ok_or("a command has no verb")?.to_owned();
@@ -103,7 +77,9 @@ impl Commands {
                 return Err(format!("two commands have the verb `{name}`"));
             }
         }
-        Ok(Commands { verbs, schemas, others, builds, is_strict: false })
+        let streams =
+            streams.into_iter().map(|stream| Exposed::new(stream, &schemas)).collect::<Result<_, _>>()?;
+        Ok(Commands { verbs, streams, schemas, others, builds, is_strict: false })
     }
 
     /// A strict program refuses a client's command with an [unknown field](Call::unknown_field).
@@ -122,7 +98,7 @@ impl Commands {
     ///
     /// # Errors
     /// The reason for which it is refused.
-    pub fn read(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
+    pub fn read(&self, command: &[u8], rules: Rules<'_>) -> Result<Meaning, String> {
         match self.meaning(command, rules)? {
             // A timer has no caller who could correct it, and a later release may have set it.
             Meaning::Call(Call { unknown_field: Some(why), .. })
@@ -134,26 +110,35 @@ impl Commands {
         }
     }
 
-    fn meaning(&self, command: &[u8], rules: Rules) -> Result<Meaning, String> {
+    fn meaning(&self, command: &[u8], rules: Rules<'_>) -> Result<Meaning, String> {
         if rules == Rules::Checker && command == invariants::LIST {
             return Ok(Meaning::Reply(invariants::list(&self.verbs)));
         }
-        let marked = command.strip_prefix(MARK).filter(|_| rules == Rules::Client);
+        let marked = rules.marked(command);
         if marked.is_some_and(<[u8]>::is_empty) {
-            return Ok(Meaning::Reply(catalog::write(self.public(), &self.schemas, self.builds)));
+            return Ok(Meaning::Reply(catalog::write(
+                self.shown(rules),
+                &self.streams,
+                &self.schemas,
+                self.builds,
+            )));
         }
         let has_new_forms = marked.is_some() || (rules == Rules::Client && self.others != Others::AllPassed);
         let command = marked.unwrap_or(command);
-        if has_new_forms && let Some((verb, object)) = self.named(command) {
+        if has_new_forms && let Some((verb, object)) = self.named(command, rules) {
+            rules.permit(verb)?;
             return Ok(call(verb, verb.read_named(fields(object)?, &self.schemas)?, Form::Named));
         }
         let mut words = Words::new(command);
         let first = words.word().ok().flatten().map(|word| word.bytes).unwrap_or_default();
         match self.verb(&first, rules) {
-            Some(verb) => Ok(call(verb, verb.read_words(texts(words)?, &self.schemas)?, Form::Words)),
-            None if has_new_forms && first == b"help" => self.help(&texts(words)?).map(Meaning::Reply),
+            Some(verb) => {
+                rules.permit(verb)?;
+                Ok(call(verb, verb.read_words(texts(words)?, &self.schemas)?, Form::Words))
+            }
+            None if has_new_forms && first == b"help" => self.help(&texts(words)?, rules).map(Meaning::Reply),
             None if marked.is_some() => Err(NO_SUCH_VERB.to_owned()),
-            None if self.others == Others::Refused => Err(self.unknown()),
+            None if self.others == Others::Refused => Err(self.unknown(rules)),
             None => Ok(Meaning::Call(Call {
                 handler: Handler::Fallback(command.to_vec()),
                 arguments: Arguments::Words(Vec::new()),
@@ -215,36 +200,36 @@ impl Commands {
         verb.quote_texts(texts, &self.schemas);
     }
 
-    fn verb(&self, name: &[u8], rules: Rules) -> Option<&Verb> {
-        let verb = self.verbs.get(str::from_utf8(name).ok()?)?;
-        let may_be_private = rules == Rules::Program || (rules == Rules::Checker && invariants::is_one(verb));
-        (may_be_private || !verb.declared.is_private).then_some(verb)
+    fn verb(&self, name: &[u8], rules: Rules<'_>) -> Option<&Verb> {
+        self.verbs.get(str::from_utf8(name).ok()?).filter(|verb| rules.show(verb))
     }
 
     /// The verb and the text of the arguments, if `command` has the named form.
-    fn named<'a>(&self, command: &'a [u8]) -> Option<(&Verb, &'a [u8])> {
+    fn named<'a>(&self, command: &'a [u8], rules: Rules<'_>) -> Option<(&Verb, &'a [u8])> {
         let (name, rest) = command.split_at(command.iter().position(u8::is_ascii_whitespace)?);
-        Some((self.verb(name, Rules::Client)?, rest.strip_prefix(b"\n")?))
+        Some((self.verb(name, rules)?, rest.strip_prefix(b"\n")?))
     }
 
-    fn public(&self) -> impl Iterator<Item = (&str, &Verb)> {
-        let all = self.verbs.iter().map(|(name, verb)| (name.as_str(), verb));
-        all.filter(|(_, verb)| !verb.declared.is_private)
+    fn shown(&self, rules: Rules<'_>) -> impl Iterator<Item = (&str, &Verb)> {
+        self.verbs.iter().map(|(name, verb)| (name.as_str(), verb)).filter(move |(_, verb)| rules.show(verb))
     }
 
-    fn help(&self, words: &[String]) -> Result<String, String> {
+    fn help(&self, words: &[String], rules: Rules<'_>) -> Result<String, String> {
         match words {
-            [] => Ok(help::list(self.public().map(|(_, verb)| verb), self.builds)),
+            [] => Ok(help::list(self.shown(rules).map(|(_, verb)| verb), self.builds)),
             [name] => {
-                let verb = self.verb(name.as_bytes(), Rules::Client).ok_or_else(|| self.unknown())?;
+                let verb = self.verb(name.as_bytes(), rules).ok_or_else(|| self.unknown(rules))?;
                 Ok(help::page(verb, &self.schemas, self.builds))
             }
             _ => Err("say `help [VERB]`".to_owned()),
         }
     }
 
-    fn unknown(&self) -> String {
-        let usages: Vec<&str> = self.public().map(|(_, verb)| verb.declared.usage.as_str()).collect();
+    fn unknown(&self, rules: Rules<'_>) -> String {
+        if matches!(rules, Rules::Visitor(_)) {
+            return NO_SUCH_VERB.to_owned();
+        }
+        let usages = Vec::from_iter(self.shown(Rules::Client).map(|(_, verb)| verb.declared.usage.as_str()));
         format!("unknown command; there are: {}", usages.join(", "))
     }
 }

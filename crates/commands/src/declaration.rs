@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use smr_wire::web::Allow;
+
 /// The commands of a program, unchecked.
 #[derive(Clone, Debug, Default)]
 pub struct Declaration {
     /// A [`Handler`](crate::Handler) is an index into this list.
     pub commands: Vec<Command>,
+    /// Only for the catalog. The host of the streams enforces their `allow`.
+    pub streams: Vec<Stream>,
     /// JSON Schemas by name, as JSON text.
     pub schemas: BTreeMap<String, String>,
     /// What becomes of all other commands.
@@ -32,6 +36,19 @@ pub struct Command {
     pub frees_space: bool,
     /// Only timers and other commands may give it.
     pub is_private: bool,
+    /// `None` if the web cannot reach it.
+    pub allow: Option<Allow>,
+}
+
+/// A stream that the web can read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stream {
+    /// That of its collection.
+    pub name: String,
+    /// Its readers.
+    pub allow: Allow,
+    /// JSON text; empty if the stream does not say.
+    pub event_schema: String,
 }
 
 /// The type of an argument.

@@ -1,5 +1,6 @@
 //! The replies to `help` and `help VERB`.
 
+use crate::allow;
 use crate::declaration::Builds;
 use crate::json::Json;
 use crate::schema::{Schemas, Types};
@@ -11,20 +12,26 @@ const WIDTH: usize = 80;
 /// Most choices of an argument that a page lists. The page has to fit into a reply.
 const CHOICES_MAX: usize = 64;
 
-/// A line for each command: its usage, and the first line of its description.
+/// A line for each command: its usage, its visitors, and the first line of its description.
 pub(crate) fn list<'a>(verbs: impl Iterator<Item = &'a Verb>, builds: Builds) -> String {
-    let line = |Verb { declared, .. }: &Verb| match declared.description.trim().lines().next() {
-        Some(summary) if builds == Builds::One => format!("{}  # {summary}", declared.usage),
-        _ => declared.usage.clone(),
+    let line = |Verb { declared, .. }: &Verb| {
+        let mut line = declared.usage.clone();
+        line.extend(declared.allow.iter().map(|allow| format!("  (allow: {})", allow::words(allow))));
+        let summary = declared.description.trim().lines().next().filter(|_| builds == Builds::One);
+        line.extend(summary.map(|summary| format!("  # {summary}")));
+        line
     };
     verbs.map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The usage of a command, a line for each argument, and its description.
+/// The usage of a command, a line for each argument, its visitors, and its description.
 pub(crate) fn page(verb: &Verb, schemas: &Schemas, builds: Builds) -> String {
     let mut lines = vec![verb.declared.usage.clone()];
     if builds == Builds::One {
         lines.extend(verb.inputs.iter().map(|input| argument(input, schemas)));
+    }
+    lines.extend(verb.declared.allow.iter().map(|allow| format!("  allow: {}", allow::words(allow))));
+    if builds == Builds::One {
         let description = verb.declared.description.trim();
         lines.extend((!description.is_empty()).then(|| description.to_owned()));
     }

@@ -12,6 +12,7 @@
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
+mod allow;
 mod catalog;
 mod commands;
 mod declaration;
@@ -21,12 +22,14 @@ mod help;
 pub mod invariants;
 pub mod json;
 pub mod limits;
+mod rules;
 mod schema;
 mod verb;
 
-pub use catalog::{Catalog, Listed};
-pub use commands::{Call, Commands, Handler, Meaning, Rules};
-pub use declaration::{Builds, Command, Declaration, Others, Parameter};
+pub use catalog::{Catalog, Listed, ListedStream};
+pub use commands::{Call, Commands, Handler, Meaning};
+pub use declaration::{Builds, Command, Declaration, Others, Parameter, Stream};
 pub use dropped::DroppedFields;
+pub use rules::Rules;
 pub use schema::REFERENCE_PREFIX;
 pub use verb::{Argument, Arguments, arguments_of};

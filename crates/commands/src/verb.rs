@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::allow;
 use crate::declaration::{Command, Parameter};
 use crate::form::wrong_argument;
 use crate::json::{Json, NumberBytes};
@@ -78,6 +79,10 @@ pub fn arguments_of(usage: &str) -> Vec<Argument> {
 impl Verb {
     pub(crate) fn new(index: u32, mut declared: Command, schemas: &Schemas) -> Result<Verb, String> {
         let Command { usage, parameters, result_schema, .. } = &declared;
+        if declared.is_private && declared.allow.is_some() {
+            return Err(format!("`{usage}` is private, so it cannot have `allow`"));
+        }
+        declared.allow.iter().try_for_each(allow::check).map_err(|why| format!("in `{usage}`, {why}"))?;
         let arguments = arguments_of(usage);
         let is_ambiguous =
             |pair: &[Argument]| pair[0].repeats || (pair[0].is_optional && !pair[1].is_optional);

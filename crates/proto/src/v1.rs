@@ -64,6 +64,7 @@ pub struct Declaration {
     /// know, so no host ignores these fields:
     ///    2   `atomic`
     ///    3   `migrations`, a STREAM, and a command with `parameters` or `is_private`
+    ///    4   a command or a stream with `allow`
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The value of SMRCLOUD_TOKEN.
@@ -129,6 +130,64 @@ pub struct Command {
     /// What the command does, for `help` and the OpenAPI document. Its first line is a summary.
     #[prost(string, tag = "7")]
     pub description: ::prost::alloc::string::String,
+    /// Without it, the web cannot reach this command. Not with `is_private`.
+    #[prost(message, optional, tag = "8")]
+    pub allow: ::core::option::Option<Allow>,
+}
+/// The visitors from the web that may use a command or read a stream. The host enforces it. It does not apply
+/// to clients with a key of their own, to timers, or to commands that another one starts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Allow {
+    #[prost(enumeration = "allow::Kind", tag = "1")]
+    pub kind: i32,
+    /// At least one for ROLES, and none otherwise.
+    #[prost(string, repeated, tag = "2")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Nested message and enum types in `Allow`.
+pub mod allow {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        /// Users with one of `roles`.
+        Roles = 0,
+        /// All users who have signed in, and all API keys.
+        Users = 1,
+        /// Also browsers without a login.
+        Anyone = 2,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Roles => "ROLES",
+                Self::Users => "USERS",
+                Self::Anyone => "ANYONE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "ROLES" => Some(Self::Roles),
+                "USERS" => Some(Self::Users),
+                "ANYONE" => Some(Self::Anyone),
+                _ => None,
+            }
+        }
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Parameter {
@@ -255,18 +314,25 @@ pub mod container {
         }
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Stream {
     /// Whether clients may read and consume it.
     #[prost(bool, tag = "1")]
     pub readable: bool,
     /// Whether it keeps each event until it has a consumer, and all consumers have acknowledged the event. While
-    /// such events fill it, a command that appends is refused. Only with `readable`.
+    /// such events fill it, a command that appends is refused. Only if it is readable.
     #[prost(bool, tag = "2")]
     pub until_acknowledged: bool,
     /// The most bytes of its events, at least 1,024. Without it, 16 MiB.
     #[prost(uint64, optional, tag = "3")]
     pub bytes_max: ::core::option::Option<u64>,
+    /// Without it, the web cannot read this stream. It implies `readable`.
+    #[prost(message, optional, tag = "4")]
+    pub allow: ::core::option::Option<Allow>,
+    /// The JSON Schema of an event, as JSON text, for generated clients. The host uses it only with `allow`, and
+    /// does not check events against it.
+    #[prost(string, optional, tag = "5")]
+    pub event_schema: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Turn {
@@ -299,7 +365,7 @@ pub struct Start {
     /// given, and has an array for one that repeats, also an empty one. A whole number has no fraction or exponent.
     #[prost(string, tag = "10")]
     pub typed_arguments: ::prost::alloc::string::String,
-    /// The public key of the client, 32 bytes.
+    /// The public key of the client, or the id of a visitor from the web. 32 bytes.
     #[prost(bytes = "vec", tag = "4")]
     pub caller: ::prost::alloc::vec::Vec<u8>,
     /// The agreed time, in ms since 1970.
@@ -319,6 +385,10 @@ pub struct Start {
     /// ends with the refusal or failure that the command would get from its arguments, or else with the reply `ok`.
     #[prost(bool, tag = "11")]
     pub only_decodes: bool,
+    /// For the command of a user, and for those that it starts without a delay. Timers, anonymous visitors and
+    /// clients with a key of their own have none.
+    #[prost(message, optional, tag = "12")]
+    pub user: ::core::option::Option<User>,
     #[prost(oneof = "start::Handler", tags = "1, 2, 8, 9")]
     pub handler: ::core::option::Option<start::Handler>,
 }
@@ -339,6 +409,19 @@ pub mod start {
         #[prost(message, tag = "9")]
         Sample(super::Sample),
     }
+}
+/// A user who has signed in, or an API key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct User {
+    /// The same bytes as `Start.caller`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    /// Sorted by their bytes, and all different.
+    #[prost(string, repeated, tag = "2")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A JSON object, as JSON text: the claims of the token that the description of the service lists.
+    #[prost(string, tag = "3")]
+    pub claims: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Batch {

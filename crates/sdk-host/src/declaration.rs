@@ -8,14 +8,15 @@ use smr_app::state::{STREAMS_NEED_ATOMIC, StreamOptions};
 use smr_commands::{Builds, Commands, Others};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::migration::Change;
-use smr_proto::v1::{Command, Container, Convert, Declaration, Migration, Parameter, Rename};
+use smr_proto::v1::{self, Command, Container, Convert, Declaration, Migration, Parameter, Rename};
+use smr_wire::web::Allow;
 
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 use crate::rules::Rules;
 
 /// The versions of the protocol. The second one adds `atomic`, the third typed commands, migrations and
-/// streams.
-const VERSIONS: RangeInclusive<u32> = 1..=3;
+/// streams, the fourth `allow`.
+const VERSIONS: RangeInclusive<u32> = 1..=4;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Declared {
@@ -23,6 +24,8 @@ pub(crate) struct Declared {
     pub(crate) commands: Commands,
     /// With different names, and of known kinds.
     pub(crate) containers: Vec<Container>,
+    /// The streams among them that the web can read.
+    pub(crate) exposed: Vec<smr_commands::Stream>,
     pub(crate) keeper: Keeper,
     pub(crate) rules: Rules,
     pub(crate) is_atomic: bool,
@@ -66,9 +69,11 @@ impl Declared {
         check_name(&name)?;
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
         check_containers(&containers, keeper)?;
+        let mut exposed = Vec::new();
         for stream in containers.iter().filter(|container| container.kind() == Kind::Stream) {
             let checked = if atomic { stream_options(stream).check() } else { Err(STREAMS_NEED_ATOMIC) };
-            checked.map_err(|why| format!("stream `{}`: {why}", stream.name))?;
+            let checked = checked.and_then(|()| exposed_stream(stream));
+            exposed.extend(checked.map_err(|why| format!("stream `{}`: {why}", stream.name))?);
         }
         check_migrations(&declaration.migrations, keeper)?;
         let others = match (has_fallback, version) {
@@ -76,13 +81,20 @@ impl Declared {
             (true, ..=2) => Others::AllPassed,
             (true, _) => Others::Passed,
         };
-        let (commands, schemas) =
-            (commands.into_iter().map(command).collect(), schemas.into_iter().collect());
+        let commands = commands.into_iter().map(command).collect::<Result<_, _>>()?;
+        let (streams, schemas) = (exposed.clone(), schemas.into_iter().collect());
         Ok(Declared {
             name,
-            commands: Commands::new(smr_commands::Declaration { commands, schemas, others, builds })?
-                .with_strictness(rules.is_strict),
+            commands: Commands::new(smr_commands::Declaration {
+                commands,
+                streams,
+                schemas,
+                others,
+                builds,
+            })?
+            .with_strictness(rules.is_strict),
             containers,
+            exposed,
             keeper,
             rules,
             is_atomic: atomic,
@@ -94,18 +106,36 @@ impl Declared {
 }
 
 pub(crate) fn stream_options(declared: &Container) -> StreamOptions {
-    let declared = declared.stream.unwrap_or_default();
+    let Some(declared) = &declared.stream else { return StreamOptions::new() };
     let options = declared.bytes_max.into_iter().fold(StreamOptions::new(), StreamOptions::bytes_max);
-    let options = if declared.readable { options.readable() } else { options };
+    let options = if declared.readable || declared.allow.is_some() { options.readable() } else { options };
     if declared.until_acknowledged { options.until_acknowledged() } else { options }
 }
 
-fn command(declared: Command) -> smr_commands::Command {
-    let Command { usage, reads_only, frees_space, parameters, result_schema, is_private, description } =
+fn exposed_stream(
+    Container { name, stream, .. }: &Container,
+) -> Result<Option<smr_commands::Stream>, &'static str> {
+    let Some(v1::Stream { allow: Some(allow), event_schema, .. }) = stream.clone() else { return Ok(None) };
+    let (allow, event_schema) = (read_allow(allow)?, event_schema.unwrap_or_default());
+    Ok(Some(smr_commands::Stream { name: name.clone(), allow, event_schema }))
+}
+
+fn read_allow(v1::Allow { kind, roles }: v1::Allow) -> Result<Allow, &'static str> {
+    match v1::allow::Kind::try_from(kind).map_err(|_| "smrcloud does not know the kind of `allow`")? {
+        v1::allow::Kind::Roles => Ok(Allow::Roles(roles.into_iter().collect())),
+        _ if !roles.is_empty() => Err("`allow` has roles, but also admits visitors without them"),
+        v1::allow::Kind::Users => Ok(Allow::Users),
+        v1::allow::Kind::Anyone => Ok(Allow::Anyone),
+    }
+}
+
+fn command(declared: Command) -> Result<smr_commands::Command, String> {
+    let Command { usage, reads_only, frees_space, parameters, result_schema, is_private, description, allow } =
         declared;
+    let allow = allow.map(read_allow).transpose().map_err(|why| format!("in `{usage}`, {why}"))?;
     let parameter = |Parameter { name, schema }| smr_commands::Parameter { name, schema };
     let parameters = parameters.into_iter().map(parameter).collect();
-    smr_commands::Command {
+    Ok(smr_commands::Command {
         usage,
         parameters,
         result_schema,
@@ -113,7 +143,8 @@ fn command(declared: Command) -> smr_commands::Command {
         reads_only,
         frees_space,
         is_private,
-    }
+        allow,
+    })
 }
 
 fn check_containers(containers: &[Container], keeper: Keeper) -> Result<(), String> {
@@ -178,7 +209,7 @@ mod tests {
             change(&mut declaration);
             Declared::new(declaration, Builds::One, Rules::ALL).unwrap_err()
         };
-        assert!(refusal(|it| it.version = 4).contains("version 4"));
+        assert!(refusal(|it| it.version = 5).contains("version 5"));
         assert!(
             refusal(|it| (it.atomic, it.own_memory) = (true, true)).contains("an atomic application must")
         );
@@ -187,6 +218,14 @@ mod tests {
         assert!(refusal(|it| it.containers[0].kind = 9).contains("kind of `slots`"));
         assert!(refusal(|it| it.containers.extend_from_within(..)).contains("two containers"));
         assert!(refusal(|it| it.containers[0].set_kind(Kind::Stream)).contains("only an atomic"));
+        fn allowing(kind: i32, roles: &[&str]) -> Vec<Command> {
+            let allow = Some(v1::Allow { kind, roles: roles.iter().map(|role| (*role).into()).collect() });
+            vec![Command { usage: "a".to_owned(), allow, ..Command::default() }]
+        }
+        assert!(refusal(|it| it.commands = allowing(0, &[])).contains("at least one role"));
+        assert!(refusal(|it| it.commands = allowing(0, &["clerk "])).contains("without spaces"));
+        assert!(refusal(|it| it.commands = allowing(2, &["clerk"])).contains("has roles, but"));
+        assert!(refusal(|it| it.commands = allowing(3, &[])).contains("kind of `allow`"));
         fn drop(container: &str) -> Migration {
             Migration { name: "m".to_owned(), change: Some(Change::Drop(container.to_owned())) }
         }

@@ -55,7 +55,7 @@ impl Reader<'_> {
     }
 
     fn read_pending(&self, state: &HostState) -> Result<Report, String> {
-        let waiting = state.waiting().map(|waiting| (Origin::Client, waiting.command.to_vec()));
+        let waiting = state.waiting_of_clients().map(|waiting| (Origin::Client, waiting.command.to_vec()));
         let mut pending =
             waiting.chain(state.timers().map(|timer| (Origin::Program, timer.command))).peekable();
         let mut report = Report::default();
@@ -142,7 +142,7 @@ impl Reader<'_> {
     /// Reads the events that a consumer has yet to acknowledge.
     fn read_events(&self, state: &State, index: u32, container: &Container) -> Result<(), String> {
         let consumers = state.consumers().into_iter().filter(|consumer| consumer.stream == container.name);
-        let awaits_one = container.stream.is_some_and(|stream| stream.until_acknowledged);
+        let awaits_one = container.stream.as_ref().is_some_and(|stream| stream.until_acknowledged);
         let Some(acknowledged) =
             consumers.map(|consumer| consumer.acknowledged).min().or(awaits_one.then_some(0))
         else {

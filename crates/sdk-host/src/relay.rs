@@ -46,7 +46,11 @@ pub(crate) struct Relay {
 impl Relay {
     pub(crate) fn new(declared: Arc<Declared>, pool: Arc<Pool>, failed: Failed) -> Relay {
         let mut state = State::new();
-        let containers = declared.containers.iter().map(|one| Container::new(one, &mut state)).collect();
+        let containers = declared
+            .containers
+            .iter()
+            .map(|one| Container::new(one, &declared.exposed, &mut state))
+            .collect();
         migration::declare(&mut state, &declared, &containers, &pool.first);
         Relay {
             declared,
@@ -173,6 +177,10 @@ impl declared::Declared<Relay> for Relay {
         self.declared.commands.has_reading_verb(command)
     }
 
+    fn enforces_allow(&self) -> bool {
+        true
+    }
+
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
         self.declared.commands.frees_space(ctx, command)
     }
@@ -258,5 +266,10 @@ fn start(ctx: &Context, Call { handler, arguments, .. }: Call) -> Start {
         decided_ms,
         seed,
         only_decodes: false,
+        user: ctx.user().map(|user| v1::User {
+            id: user.id().0.0.to_vec(),
+            roles: user.roles().map(str::to_owned).collect(),
+            claims: user.claims().to_owned(),
+        }),
     }
 }

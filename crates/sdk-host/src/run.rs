@@ -35,13 +35,23 @@ pub(crate) struct Entries {
 }
 
 impl Container {
-    pub(crate) fn new(declared: &v1::Container, state: &mut State) -> Container {
+    pub(crate) fn new(
+        declared: &v1::Container,
+        exposed: &[smr_commands::Stream],
+        state: &mut State,
+    ) -> Container {
         let table = match declared.kind() {
             Kind::Counter if declared.has_gaps() => {
                 return Container::Sequence(state.sequence(&declared.name));
             }
             Kind::Counter => return Container::Counter(state.cell(&declared.name, || 0)),
-            Kind::Stream => return Container::Stream(state.stream(&declared.name, stream_options(declared))),
+            Kind::Stream => {
+                let stream = state.stream(&declared.name, stream_options(declared));
+                if let Some(exposed) = exposed.iter().find(|exposed| exposed.name == declared.name) {
+                    stream.expose(exposed.allow.clone());
+                }
+                return Container::Stream(stream);
+            }
             Kind::Table => state.table(&declared.name),
             Kind::Cell | Kind::Mutex => state.table_in_stripes(&declared.name, 1),
         };

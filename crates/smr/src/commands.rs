@@ -1,6 +1,7 @@
 //! Commands with typed arguments and results.
 
 mod handler;
+mod outline;
 mod schemas;
 
 use std::fmt;
@@ -9,11 +10,14 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smr_app::declared::{Declared, Executing};
+use smr_app::state::Stream;
 use smr_app::{Context, Origin};
-use smr_commands::{Arguments, Call, Declaration, DroppedFields, Others};
+use smr_commands::{Arguments, Call, DroppedFields, Others};
+use smr_wire::web::Allow;
 
 use handler::Erased;
 pub use handler::{Handler, Refusal};
+use outline::{AddTypes, Outline};
 use schemas::Schemas;
 
 /// The declared commands of the application `A`. They are checked, listed by `help` and served by the gateway
@@ -54,6 +58,7 @@ use schemas::Schemas;
 /// );
 /// ```
 pub struct Commands<A> {
+    outline: Outline,
     declared: smr_commands::Commands,
     handlers: Vec<Erased<A>>,
     fallback: Option<Erased<A>>,
@@ -64,7 +69,8 @@ impl<A: Sync + 'static> Commands<A> {
     /// Declares these commands. All others are refused.
     ///
     /// # Panics
-    /// If two commands have one verb, or a usage is ambiguous or does not fit the type of its arguments.
+    /// If two commands have one verb, or a usage is ambiguous or does not fit the type of its arguments. Also
+    /// if a command has [`allow`](Command::allow) and is private, or its list of roles is empty.
     pub fn new(commands: impl IntoIterator<Item = Command<A>>) -> Commands<A> {
         Commands::declare(commands, None)
     }
@@ -83,23 +89,31 @@ impl<A: Sync + 'static> Commands<A> {
     /// Refuses a call with a field, at any depth of its arguments, that their types do not know. Otherwise
     /// the field is ignored, with a warning in the log.
     #[must_use]
-    pub fn strict(self) -> Commands<A> {
-        Commands { declared: self.declared.with_strictness(true), ..self }
+    pub fn strict(mut self) -> Commands<A> {
+        self.outline.is_strict = true;
+        Commands { declared: self.outline.checked(), ..self }
+    }
+
+    /// Lets these visitors from the web read `stream`, and gives generated clients the type of its events.
+    /// The stream becomes [readable](crate::StreamOptions::readable) for all clients too.
+    ///
+    /// # Panics
+    /// If the stream has `allow` already, or the list of roles is empty.
+    #[must_use]
+    pub fn allow_stream<T: JsonSchema + ?Sized>(mut self, stream: &Stream<T>, allow: Allow) -> Commands<A> {
+        stream.expose(allow.clone());
+        let (name, event_schema) = (stream.name().to_owned(), String::new());
+        self.outline.streams.push((smr_commands::Stream { name, allow, event_schema }, Schemas::of::<T>));
+        Commands { declared: self.outline.checked(), ..self }
     }
 
     fn declare(commands: impl IntoIterator<Item = Command<A>>, fallback: Option<Erased<A>>) -> Commands<A> {
-        let (mut schemas, mut declared, mut handlers) = (Schemas::new(), Vec::new(), Vec::new());
-        for Command { declared: mut command, add_types, handler } in commands {
-            add_types(&mut schemas, &mut command)
-                .unwrap_or_else(|why| panic!("in `{}`, {why}", command.usage));
-            declared.push(command);
-            handlers.push(handler);
-        }
+        let parts = |Command { declared, add_types, handler }| ((declared, add_types), handler);
+        let (commands, handlers) = commands.into_iter().map(parts).unzip();
         let others = if fallback.is_some() { Others::Passed } else { Others::Refused };
-        let declaration =
-            Declaration { commands: declared, schemas: schemas.named(), others, ..Declaration::default() };
-        let declared = smr_commands::Commands::new(declaration).unwrap_or_else(|why| panic!("{why}"));
-        Commands { declared, handlers, fallback, dropped: DroppedFields::new("Commands::strict") }
+        let outline = Outline { commands, streams: Vec::new(), others, is_strict: false };
+        let dropped = DroppedFields::new("Commands::strict");
+        Commands { declared: outline.checked(), outline, handlers, fallback, dropped }
     }
 }
 
@@ -121,6 +135,10 @@ impl<A: Sync> Declared<A> for Commands<A> {
 
     fn has_reading_verb(&self, command: &[u8]) -> bool {
         self.declared.has_reading_verb(command)
+    }
+
+    fn enforces_allow(&self) -> bool {
+        true
     }
 
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {
@@ -162,7 +180,7 @@ impl<A> fmt::Debug for Commands<A> {
 #[must_use]
 pub struct Command<A> {
     declared: smr_commands::Command,
-    add_types: fn(&mut Schemas, &mut smr_commands::Command) -> Result<(), String>,
+    add_types: AddTypes,
     handler: Erased<A>,
 }
 
@@ -196,6 +214,13 @@ impl<A: Sync + 'static> Command<A> {
     /// Declares that the command [frees space](crate::Application::frees_space).
     pub fn frees_space(mut self) -> Command<A> {
         self.declared.frees_space = true;
+        self
+    }
+
+    /// Lets these visitors from the web use the command; see [`Context::user`]. Without it, the web cannot
+    /// reach the command. It does not restrict clients with a key of their own.
+    pub fn allow(mut self, allow: Allow) -> Command<A> {
+        self.declared.allow = Some(allow);
         self
     }
 

@@ -127,6 +127,7 @@ pub mod testing;
 pub use borsh;
 pub use smr_crypto::PublicKey;
 pub use smr_stored_macro::stored;
+pub use smr_wire::web::Allow;
 pub use smr_wire::{ClientId, Timestamp};
 
 #[cfg(feature = "service")]
@@ -137,7 +138,8 @@ pub use smr_app::declared::{Declared, Origin};
 pub use smr_app::state::{Cell, Counter, Migration, Sequence, State, Stream, StreamOptions, Table};
 #[cfg(feature = "service")]
 pub use smr_app::{
-    Application, Context, RestoreError, Rng, Timer, TimerError, TimerState, TimerView, Unavailable, text,
+    Application, Context, RestoreError, Rng, Timer, TimerError, TimerState, TimerView, Unavailable, User,
+    text,
 };
 #[cfg(feature = "service")]
 pub use smr_uds::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};

@@ -81,6 +81,7 @@
 //! woken ones. Where that leaves a doubt, the test passes and prints a line that begins with `undecided`.
 
 mod release;
+mod visitors;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -94,13 +95,14 @@ use smr_app::state::Chunk;
 use smr_app::{Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
-use smr_trial::Event;
 use smr_trial::interleavings::{Checker, Schedule};
 use smr_trial::local::{Fresh, LocalReplica, Outcomes};
+use smr_trial::{Caller, Event};
 use smr_wire::client::Refusal;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 pub use release::Refused;
+pub use smr_trial::User;
 
 /// Executes `commands` one after the other on a new application, and returns the replies.
 ///
@@ -139,6 +141,7 @@ pub struct Service<A> {
     /// Those that the test has not taken yet.
     events: Vec<Event>,
     command_bytes_max: u32,
+    visitors: BTreeMap<ClientId, Caller>,
 }
 
 impl<A: Application> Service<A> {
@@ -156,6 +159,7 @@ impl<A: Application> Service<A> {
             checker: Checker::default(),
             events: Vec::new(),
             command_bytes_max: COMMAND_BYTES_MAX,
+            visitors: BTreeMap::new(),
         }
     }
 
@@ -188,10 +192,19 @@ impl<A: Application> Service<A> {
     /// # Panics
     /// As [`Service::call`].
     pub fn call_named(&mut self, verb: &str, object: &str) -> Reply {
-        self.call(smr_commands::form::named(verb, object))
+        self.call_named_as(SOMEONE, verb, object)
     }
 
-    /// Executes a command of this client, which [`smr_app::Context::caller`] returns.
+    /// As [`Service::call_named`], for this client or [visitor](Service::sign_in).
+    ///
+    /// # Panics
+    /// As [`Service::call`].
+    pub fn call_named_as(&mut self, caller: ClientId, verb: &str, object: &str) -> Reply {
+        self.call_as(caller, smr_commands::form::named(verb, object))
+    }
+
+    /// Executes a command of this client or [visitor](Service::sign_in), which [`smr_app::Context::caller`]
+    /// returns.
     ///
     /// # Panics
     /// As [`Service::call`].
@@ -216,14 +229,13 @@ impl<A: Application> Service<A> {
         &mut self,
         calls: impl IntoIterator<Item = (ClientId, C)>,
     ) -> Vec<Reply> {
-        let command =
-            |(caller, command): (ClientId, C)| HostCommand { caller, command: command.as_ref().into() };
+        let command = |(caller, command): (ClientId, C)| self.command_of(caller, command.as_ref());
         let commands: Vec<HostCommand> = calls.into_iter().map(command).collect();
         if self.replicas[0].host().due().is_some_and(|due| due <= self.now) {
             self.execute(Vec::new());
         }
         let bytes_max = self.command_bytes_max as usize;
-        let fits = |command: &&HostCommand| command.command.len() <= bytes_max;
+        let fits = |command: &&HostCommand| command.split().1.len() <= bytes_max;
         let mut replies = self.execute(commands.iter().filter(fits).cloned().collect()).into_iter();
         let reply = |command| match fits(&command) {
             true => replies.next().expect("each command has a reply"),
@@ -280,7 +292,7 @@ impl<A: Application> Service<A> {
 
     fn execute_under(&mut self, commands: Vec<HostCommand>, rules: &SlotRules) -> Vec<Reply> {
         let texts: Vec<String> =
-            commands.iter().map(|one| String::from_utf8_lossy(&one.command).into_owned()).collect();
+            commands.iter().map(|one| String::from_utf8_lossy(one.split().1).into_owned()).collect();
         let what = if texts.is_empty() { "timed commands".to_owned() } else { texts.join("; ") };
         let work = self.next_slot(commands);
         let slot = work.slot;

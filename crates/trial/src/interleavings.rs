@@ -219,7 +219,7 @@ fn blame_started(
 fn sample(commands: &[HostCommand]) -> Vec<&HostCommand> {
     let mut sample: Vec<&HostCommand> = Vec::new();
     for command in commands {
-        let copies = sample.iter().filter(|other| other.command == command.command).count();
+        let copies = sample.iter().filter(|other| other.split().1 == command.split().1).count();
         if copies < 2 && sample.len() < PAIRED_MAX {
             sample.push(command);
         }
@@ -229,7 +229,7 @@ fn sample(commands: &[HostCommand]) -> Vec<&HostCommand> {
 
 /// The first words of two commands, sorted.
 fn verbs(pair: [&HostCommand; 2]) -> [Vec<u8>; 2] {
-    let verb = |one: &HostCommand| one.command.split(u8::is_ascii_whitespace).next().map(<[u8]>::to_vec);
+    let verb = |one: &HostCommand| one.split().1.split(u8::is_ascii_whitespace).next().map(<[u8]>::to_vec);
     let mut verbs = pair.map(|one| verb(one).unwrap_or_default());
     verbs.sort();
     verbs

@@ -11,6 +11,7 @@
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
+mod caller;
 mod error;
 mod events;
 pub mod interleavings;
@@ -22,6 +23,7 @@ mod replica;
 pub mod server;
 mod trial;
 
+pub use caller::{Caller, User};
 pub use error::{NotStarted, TrialError};
 pub use events::Event;
 pub use messages::{Endless, Failure};

@@ -13,7 +13,7 @@ use std::pin::Pin;
 use super::{Application, Context, Place};
 pub use crate::call::MARK;
 
-/// The reply to a marked command if the application declares no commands.
+/// The reply to a marked command, and to that of a visitor, if the application declares no commands.
 pub const UNDECLARED: &[u8] = b"error: the application declares no commands";
 
 /// The beginning of a reply of [`raised`].
@@ -40,6 +40,12 @@ pub trait Declared<A: ?Sized>: Send + Sync {
     #[doc(hidden)]
     fn has_reading_verb(&self, command: &[u8]) -> bool {
         let _ = command;
+        false
+    }
+
+    /// Whether it checks [`Context::visitor`]. Otherwise the host gives it no command of a visitor.
+    #[doc(hidden)]
+    fn enforces_allow(&self) -> bool {
         false
     }
 
@@ -143,6 +149,9 @@ fn is_plain(name: &[u8]) -> bool {
 
 /// Whether the host answers a client's `command` with [`UNDECLARED`].
 pub(crate) fn is_undeclared(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
+    if ctx.visitor().is_some() {
+        return !application.commands().is_some_and(Declared::enforces_allow);
+    }
     application.commands().is_none() && command.starts_with(MARK) && ctx.has_rules_of_0_3_0()
 }
 

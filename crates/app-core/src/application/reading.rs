@@ -2,8 +2,6 @@
 
 use std::sync::{Arc, OnceLock};
 
-use smr_wire::ClientId;
-
 use super::{Asked, Committed, Context, Place, Surroundings};
 use crate::behaviour::Behaviour;
 use crate::timers::Timers;
@@ -43,7 +41,7 @@ impl Surroundings for Reading {
         self.behaviour
     }
 
-    fn spawn(&self, _: Place, _: ClientId, _: Vec<u8>, _: Option<Committed>) -> Asked<'_> {
+    fn spawn(&self, _: Place, _: &Context, _: Vec<u8>, _: Option<Committed>) -> Asked<'_> {
         self.abandon(Abandoned::NeedsLog);
         Box::pin(std::future::pending())
     }

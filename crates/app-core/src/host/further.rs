@@ -12,7 +12,7 @@ use super::pending::{Allowed, PendingCommand};
 use super::queue::Ticket;
 use super::{Around, Inner, ROOM, Reply, SlotRules};
 use crate::application::declared::{self, Origin};
-use crate::application::{Application, Committed, Context, Place, Unavailable};
+use crate::application::{Application, Committed, Place, Unavailable};
 use crate::behaviour::Behaviour;
 use crate::state::{KeyedTimer, Timer, TimerState};
 use crate::timers::{Pauses, Restraints, Timers};
@@ -59,8 +59,8 @@ impl<A: Application> Around<A> {
                     child.hold(stopped(&child.activity).unwrap_or_else(|| TimerState::parked(&fault))).await;
                 });
             }
-            let PendingCommand { caller, place, command, allowed, .. } = activity.pending();
-            let context = Context::hosted(*caller, now, place.clone(), surroundings);
+            let PendingCommand { command, allowed, .. } = activity.pending();
+            let context = activity.pending().context(now, surroundings);
             let reply = match atomic {
                 Some(atomic) => atomic.execute(&*application, &context, activity).await,
                 // Its writes could not be undone.

@@ -127,8 +127,8 @@ pub trait AnyHost: Send + Sync {
     }
 
     /// Answers such commands from the state after `slot`, on this thread. Gives no answer unless that is the
-    /// present state and no command runs. Stops at the first command that fails or whose reply is too long,
-    /// and when the replies are as long as those of a slot may be.
+    /// present state and no command runs. Stops at the first command that fails, is a visitor's, or has too
+    /// long a reply, and when the replies are as long as those of a slot may be.
     fn read_at_rest(&self, slot: Slot, commands: &[HostCommand]) -> Vec<Vec<u8>> {
         let _ = (slot, commands);
         Vec::new()

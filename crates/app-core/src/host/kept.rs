@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use borsh::BorshDeserialize;
+use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::pending::PendingCommand;
@@ -41,6 +42,8 @@ pub struct Waiting<'a> {
     pub slot: Slot,
     /// The client that signed it.
     pub caller: ClientId,
+    /// `None` unless it came from the web.
+    pub visitor: Option<&'a Visitor>,
     /// The bytes that the application parses.
     pub command: &'a [u8],
     /// The agreed time at which it ends without any effect, if it still waits.
@@ -104,9 +107,17 @@ impl HostState {
         self.waiting.iter().map(|pending| Waiting {
             slot: pending.place.slot,
             caller: pending.caller,
+            visitor: pending.visitor.as_deref(),
             command: &pending.command,
             deadline: pending.times.and_then(|times| times.deadline),
         })
+    }
+
+    /// The waiting commands that the next program has to take. A visitor must not be able to prevent a
+    /// release, so its command gets the refusal instead.
+    #[doc(hidden)]
+    pub fn waiting_of_clients(&self) -> impl Iterator<Item = Waiting<'_>> {
+        self.waiting().filter(|waiting| waiting.visitor.is_none())
     }
 
     pub(super) fn header(&self) -> Vec<Chunk> {

@@ -1,29 +1,34 @@
 //! A pending command as plain data, as snapshots contain it.
 
+use std::io;
+use std::sync::Arc;
+
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_wire::ClientId;
+use smr_wire::web::Visitor;
+use smr_wire::{ClientId, Timestamp};
 
 use super::times::Times;
-use crate::application::{Application, Context, Place, declared};
+use super::work::HostCommand;
+use crate::application::{Application, Context, Place, Surroundings, declared};
 
 /// The position of the task that starts the timers of a slot.
 pub(super) const TIMERS_POSITION: u32 = u32::MAX;
 
 /// A pending command with its client and position.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct PendingCommand {
     /// Unique in the history of the service.
     pub(super) place: Place,
     /// The client of the command, or of the command that started it.
     pub(super) caller: ClientId,
+    /// `None` for timers, and for clients with a key of their own.
+    pub(super) visitor: Option<Arc<Visitor>>,
     /// The bytes that the application parses.
     pub(super) command: Vec<u8>,
     /// `None` if the slot came without deadlines. Checkpoints contain it behind all commands, because their
     /// first form has no place for it.
-    #[borsh(skip)]
     pub(super) times: Option<Times>,
     /// Checkpoints need not contain it: a command that waits has begun, so it is allowed.
-    #[borsh(skip)]
     pub(super) allowed: Allowed,
 }
 
@@ -68,8 +73,42 @@ impl Allowed {
 }
 
 impl PendingCommand {
+    /// A client's command. Only this splits off a visitor. A user may choose the bytes of a further command,
+    /// and could give itself roles there.
+    #[inline]
+    pub(super) fn of_client(place: Place, given: HostCommand) -> PendingCommand {
+        let (Some(visitor), command) = given.split() else {
+            return PendingCommand::child(place, given.caller, given.command);
+        };
+        let pending = PendingCommand::child(place, given.caller, command.to_vec());
+        PendingCommand { visitor: Some(Arc::new(visitor)), ..pending }
+    }
+
     /// A command that another one starts.
     pub(super) fn child(place: Place, caller: ClientId, command: Vec<u8>) -> PendingCommand {
-        PendingCommand { place, caller, command, times: None, allowed: Allowed::All }
+        PendingCommand { place, caller, visitor: None, command, times: None, allowed: Allowed::All }
+    }
+
+    #[inline]
+    pub(super) fn context(&self, now: Timestamp, surroundings: Arc<dyn Surroundings>) -> Context {
+        Context::hosted(self.caller, now, self.place.clone(), surroundings)
+            .with_visitor(self.visitor.clone())
+            .decided_at(self.times.map_or(now, |times| times.decided))
+    }
+}
+
+/// Only the commands of clients wait. Each is stored as the host got it, so one without a visitor has the
+/// bytes of earlier releases.
+impl BorshSerialize for PendingCommand {
+    fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
+        let joined = self.visitor.as_ref().map(|visitor| visitor.before(&self.command));
+        (&self.place, self.caller, joined.as_ref().unwrap_or(&self.command)).serialize(writer)
+    }
+}
+
+impl BorshDeserialize for PendingCommand {
+    fn deserialize_reader<R: io::Read>(reader: &mut R) -> io::Result<PendingCommand> {
+        let (place, given) = BorshDeserialize::deserialize_reader(reader)?;
+        Ok(PendingCommand::of_client(place, given))
     }
 }

@@ -19,7 +19,7 @@ mod ends;
 mod open;
 mod swap;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -38,8 +38,8 @@ use super::tentative::SlotMode;
 use super::tentative::end::{Ending, SlotEnd};
 use super::times::Times;
 use super::{
-    CommandOutcome, Correction, HostCommand, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork,
-    Strategy, WhichCommand,
+    CommandOutcome, Correction, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork, Strategy,
+    WhichCommand,
 };
 use crate::application::Place;
 use crate::behaviour::Behaviour;
@@ -106,6 +106,7 @@ pub(super) struct ExecutionQueue {
     acting: bool,
     pub(super) meter: Option<Arc<dyn Meter>>,
     pub(super) has_streams: bool,
+    pub(super) exposed_streams: BTreeSet<String>,
     /// By the rules of the last slot passed. It is only a hint.
     pub(super) is_state_full: bool,
     /// Likewise. After a restore, paused timers seem due until the next slot.
@@ -144,6 +145,7 @@ impl ExecutionQueue {
             acting: false,
             meter: None,
             has_streams: false,
+            exposed_streams: BTreeSet::new(),
             is_state_full: false,
             pauses: Pauses::default(),
         }
@@ -390,8 +392,11 @@ impl ExecutionQueue {
                     if let Some(meter) = &self.meter {
                         slot.activities.iter().for_each(|activity| activity.report_failure(&**meter));
                     }
-                    let pushes =
-                        if self.has_streams { pushes(slot.slot, &slot.activities) } else { Vec::new() };
+                    let pushes = if self.has_streams {
+                        pushes(slot.slot, &slot.activities, &self.exposed_streams)
+                    } else {
+                        Vec::new()
+                    };
                     if slot.keeps_results {
                         slot.sort_activities();
                         self.recent.add(slot.slot, &slot.activities);
@@ -555,9 +560,8 @@ impl ExecutionQueue {
         }
         for (position, command) in commands.into_iter().enumerate() {
             let index = u32::try_from(position).expect("a batch has fewer commands");
-            let HostCommand { caller, command } = command;
             let (place, times, allowed) = (place(index), times(index), allowed(index));
-            let pending = PendingCommand { place, caller, command, times, allowed };
+            let pending = PendingCommand { times, allowed, ..PendingCommand::of_client(place, command) };
             self.entering.push_back(Entry::Command(Arc::new(pending), Part::Own(position)));
         }
         if fill && !is_tentative {

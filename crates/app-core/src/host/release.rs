@@ -288,7 +288,7 @@ pub(super) fn read_pending(
     on_read: &dyn Fn(u64),
 ) -> Result<Report, String> {
     let (pending, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
-    for waiting in pending.waiting() {
+    for waiting in pending.waiting_of_clients() {
         let checked = application.check_command(waiting.command, Origin::Client);
         checked.map_err(|why| not_taken("waiting", waiting.command, &why))?;
     }

@@ -24,7 +24,7 @@ use crate::state::{State, Stored, Transaction};
 
 /// The part of a host that reads snapshots. None of its calls causes an event.
 pub trait Readable {
-    /// Whether a client's `command` is declared to only read.
+    /// Whether a client's `command`, without its visitor, is declared to only read.
     fn only_reads(&self, command: &[u8]) -> bool;
 
     /// One read for each command. Each keeps the snapshot in memory until it is dropped.
@@ -95,9 +95,9 @@ impl<A: Application> Readable for Host<A> {
             time,
             behaviour,
         });
-        let read = |(HostCommand { caller, command }, position)| -> Read {
+        let read = |(command, position)| -> Read {
             let place = Place { slot, position, path: Vec::new(), history: seed };
-            Box::pin(Arc::clone(&source).read(PendingCommand::child(place, caller, command)))
+            Box::pin(Arc::clone(&source).read(PendingCommand::of_client(place, command)))
         };
         commands.into_iter().zip(0..).map(read).collect()
     }
@@ -125,7 +125,7 @@ struct Source<A> {
 impl<A: Application> Source<A> {
     async fn read(self: Arc<Self>, pending: PendingCommand) -> ReadOutcome {
         let reading = Arc::new(Reading { behaviour: self.behaviour, abandoned: OnceLock::new() });
-        let context = Context::hosted(pending.caller, self.time, pending.place.clone(), reading.clone());
+        let context = pending.context(self.time, reading.clone());
         let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited, self.behaviour);
         self.meter.iter().for_each(|meter| activity.note_start(&**meter));
         let outcome = caught(self.attempt(&context, &activity)).await;
@@ -139,8 +139,12 @@ impl<A: Application> Source<A> {
     }
 
     async fn attempt(&self, context: &Context, activity: &Activity) -> ReadOutcome {
+        let command = &activity.pending().command;
+        if declared::is_undeclared(&*self.application, context, command) {
+            return Ok(CommandOutcome::Answer(declared::UNDECLARED.to_vec()));
+        }
         let tables = self.tables.clone().ok_or(Abandoned::NeedsLog)?;
-        let run = declared::execute(&*self.application, context, &activity.pending().command);
+        let run = declared::execute(&*self.application, context, command);
         let ran = watched(activity, async { Transaction::on_snapshot(tables, self.time, run).await.ok() });
         match ran.await {
             Some((reply, effects)) if !effects.has_changes() && effects.notified.is_empty() => {

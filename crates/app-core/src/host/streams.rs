@@ -1,6 +1,6 @@
 //! The host's part in streams: it appends the events of a commit, and reports those of a block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use smr_wire::stream::{Appended, Push, Record};
@@ -77,7 +77,11 @@ pub(super) fn page_room(reply_bytes_max: u32) -> usize {
 }
 
 /// A push for each readable stream to which the commands of a block have appended.
-pub(super) fn pushes(slot: Slot, activities: &[Arc<Activity>]) -> Vec<LateOutcome> {
+pub(super) fn pushes(
+    slot: Slot,
+    activities: &[Arc<Activity>],
+    exposed: &BTreeSet<String>,
+) -> Vec<LateOutcome> {
     let mut streams: BTreeMap<Arc<str>, Vec<Appended>> = BTreeMap::new();
     for (stream, appended) in activities.iter().flat_map(|it| std::mem::take(&mut *it.writes().appended())) {
         streams.entry(stream).or_default().extend(appended);
@@ -90,7 +94,8 @@ pub(super) fn pushes(slot: Slot, activities: &[Arc<Activity>]) -> Vec<LateOutcom
             bytes <= PUSH_BYTES_MAX
         });
         let outcome = CommandOutcome::Answer(encode(&Push { stream: stream.to_string(), events, last }));
-        LateOutcome { slot, position: LateOutcome::PUSH, outcome }
+        let position = if exposed.contains(&*stream) { LateOutcome::EXPOSED_PUSH } else { LateOutcome::PUSH };
+        LateOutcome { slot, position, outcome }
     };
     streams.into_iter().map(push).collect()
 }

@@ -22,6 +22,8 @@ use std::time::Duration;
 
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Fault, Seeded, Workers, preset};
+use smr_wire::ClientId;
+use smr_wire::web::{Identity, Visitor};
 
 use super::*;
 use crate::behaviour::Behaviour;
@@ -170,6 +172,10 @@ fn work(slot: u64, commands: &[&str]) -> SlotWork {
         fill: false,
         rulings: Rulings::default(),
     }
+}
+
+fn of_visitor(command: &[u8]) -> HostCommand {
+    HostCommand::of_visitor(&Visitor::new(Identity::ApiKey("till".to_owned())), command)
 }
 
 fn text(outcome: CommandOutcome) -> String {

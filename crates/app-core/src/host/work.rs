@@ -2,6 +2,7 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
+use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::rulings::Rulings;
@@ -32,8 +33,23 @@ pub struct SlotWork {
 pub struct HostCommand {
     /// The client that signed the command.
     pub caller: ClientId,
-    /// The bytes that the application parses.
+    /// The bytes that the application parses, behind the [visitor](HostCommand::split) if there is one.
     pub command: Vec<u8>,
+}
+
+impl HostCommand {
+    /// A command from the web.
+    #[must_use]
+    pub fn of_visitor(visitor: &Visitor, command: &[u8]) -> HostCommand {
+        HostCommand { caller: visitor.identity.id(), command: visitor.before(command) }
+    }
+
+    /// The visitor, and the bytes that the application parses.
+    #[must_use]
+    #[inline]
+    pub fn split(&self) -> (Option<Visitor>, &[u8]) {
+        Visitor::split(self.caller, &self.command)
+    }
 }
 
 /// The outcome of a command that has waited on a condition.
@@ -52,10 +68,19 @@ impl LateOutcome {
     /// applications with readable streams have such outcomes.
     pub const PUSH: u32 = u32::MAX;
 
-    /// Whether it has the position [`LateOutcome::PUSH`].
+    /// As [`LateOutcome::PUSH`], for a stream that the web can read.
+    pub const EXPOSED_PUSH: u32 = u32::MAX - 1;
+
+    /// Whether it has one of these positions.
     #[must_use]
     pub fn is_push(&self) -> bool {
-        self.position == LateOutcome::PUSH
+        self.position == LateOutcome::PUSH || self.is_exposed_push()
+    }
+
+    /// Whether it is a push that a public gateway may get.
+    #[must_use]
+    pub fn is_exposed_push(&self) -> bool {
+        self.position == LateOutcome::EXPOSED_PUSH
     }
 }
 

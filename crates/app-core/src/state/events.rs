@@ -15,12 +15,13 @@ mod progress;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use smr_wire::Timestamp;
 use smr_wire::delivery::{self, StreamStatus};
 use smr_wire::stream::{Answer, StreamError, Verb};
+use smr_wire::web::Allow;
 
 use super::stripes::Stripes;
 use crate::behaviour::Behaviour;
@@ -32,13 +33,20 @@ pub use log::{is_event_key, stream_entry};
 pub(crate) struct Shared {
     pub(super) table: Arc<Stripes>,
     options: StreamOptions,
+    /// Set while the application is made, if the web can read the stream.
+    pub(super) allow: OnceLock<Allow>,
     /// Of the last command that has tried to append in this process, or 0. Only reports depend on it.
     wanted_bytes: AtomicU64,
 }
 
 impl Shared {
     pub(super) fn new(name: &str, options: StreamOptions) -> Shared {
-        Shared { table: Arc::new(Stripes::new(name, 1, log::fits)), options, wanted_bytes: AtomicU64::new(0) }
+        Shared {
+            table: Arc::new(Stripes::new(name, 1, log::fits)),
+            options,
+            allow: OnceLock::new(),
+            wanted_bytes: AtomicU64::new(0),
+        }
     }
 
     pub(crate) fn name(&self) -> &Arc<str> {
@@ -64,7 +72,7 @@ impl Shared {
     }
 
     pub(crate) fn is_readable(&self) -> bool {
-        self.options.is_readable
+        self.options.is_readable || self.allow.get().is_some()
     }
 
     /// The result is equal on all replicas only while the caller holds the lock of commits.

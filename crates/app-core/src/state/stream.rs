@@ -1,11 +1,13 @@
 //! A sequence of events that atomic commands append, and that clients read.
 
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
 use serde::Serialize;
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::{ConsumerStatus, EVENT_BYTES_MAX, NAME_BYTES_MAX, StreamError};
+use smr_wire::web::Allow;
 
 use super::State;
 use super::events::{Shared, StreamOptions};
@@ -51,6 +53,21 @@ impl<T: Serialize + ?Sized> Stream<T> {
             "an event has {bytes} bytes, but at most {EVENT_BYTES_MAX} are allowed"
         );
         self.shared.table.transaction().expect(STREAMS_NEED_ATOMIC).append(&self.shared, text);
+    }
+}
+
+impl<T: ?Sized> Stream<T> {
+    /// As given to [`State::stream`].
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.shared.name()
+    }
+
+    /// Lets these visitors and all clients read it. The declared commands call this, and list the stream in
+    /// their catalog.
+    #[doc(hidden)]
+    pub fn expose(&self, allow: Allow) {
+        assert!(self.shared.allow.set(allow).is_ok(), "stream `{}` has `allow` twice", self.name());
     }
 }
 
@@ -115,6 +132,14 @@ impl State {
 
     pub(crate) fn has_streams(&self) -> bool {
         !self.streams.is_empty()
+    }
+
+    pub(crate) fn exposed_streams(&self) -> BTreeSet<String> {
+        self.streams.keys().filter(|name| self.allow_of(name).is_some()).cloned().collect()
+    }
+
+    pub(crate) fn allow_of(&self, stream: &str) -> Option<&Allow> {
+        self.streams.get(stream)?.allow.get()
     }
 
     pub(crate) fn readable_stream(&self, name: &str) -> Result<&Shared, StreamError> {

@@ -56,7 +56,7 @@ impl Verbs {
     /// `help` and `unknown` are the replies to `help` and to [`NO_VERB`].
     pub(crate) fn new(catalog: Option<Catalog>, help: &[u8], unknown: Vec<u8>, words: &[String]) -> Verbs {
         let takes_others = catalog.is_none() || !unknown.starts_with(ONLY_DECLARED.as_bytes());
-        let Catalog { commands, schemas } = catalog.unwrap_or_default();
+        let Catalog { commands, schemas, .. } = catalog.unwrap_or_default();
         let known =
             commands.into_iter().map(|(name, listed)| (name, Verb::with(declared(&listed)))).collect();
         let mut verbs =

@@ -1,3 +1,5 @@
+use smr_app::declared::MARK;
+
 use super::*;
 use crate::declaration::{Command, Parameter};
 use crate::form::{CATALOG, named};
@@ -23,10 +25,11 @@ fn shop(others: Others, builds: Builds) -> Commands {
     let secret = r##"{"$ref": "#/components/schemas/Secret"}"##;
     let expire = Command { is_private: true, ..command("expire ID", &[secret]) };
     let schemas = [("Secret".to_owned(), "{}".to_owned())].into();
-    Commands::new(Declaration { commands: vec![buy, expire], schemas, others, builds }).unwrap()
+    Commands::new(Declaration { commands: vec![buy, expire], streams: Vec::new(), schemas, others, builds })
+        .unwrap()
 }
 
-fn shown(commands: &Commands, command: impl AsRef<[u8]>, rules: Rules) -> String {
+fn shown(commands: &Commands, command: impl AsRef<[u8]>, rules: Rules<'_>) -> String {
     match commands.read(command.as_ref(), rules) {
         Ok(Meaning::Call(Call { handler: Handler::Fallback(_), .. })) => "fallback".to_owned(),
         Ok(Meaning::Call(Call { arguments: Arguments::Words(words), .. })) => words.join("|"),

@@ -1,12 +1,14 @@
-//! The stub of the conformance kit, with the arguments `typed` and `releases`. `sdk/conformance/README.md`
-//! says what each command does.
+//! The stub of the conformance kit, with the arguments `typed`, `users` and `releases`.
+//! `sdk/conformance/README.md` says what each command does.
 
 mod releases;
 mod typed;
+mod users;
 
 fn main() -> std::process::ExitCode {
     match std::env::args().next_back().unwrap_or_default() {
         last if last == "typed" => smr::main("stub", typed::Stub::new),
+        last if last == "users" => smr::main("stub", users::Stub::new),
         version => smr::main("stub", move || releases::Stub::new(&version)),
     }
 }

@@ -36,9 +36,13 @@ impl Schemas {
         let input = I::json_schema(&mut self.0).to_value();
         command.parameters = parameters(&command.usage, &input)?;
         let answers_ok = TypeId::of::<O>() == TypeId::of::<()>();
-        let result = if answers_ok { self.0.subschema_for::<String>() } else { self.0.subschema_for::<O>() };
-        command.result_schema = text(result.as_value());
+        command.result_schema = if answers_ok { self.of::<String>() } else { self.of::<O>() };
         Ok(())
+    }
+
+    /// The schema of `T`, as JSON text.
+    pub(super) fn of<T: JsonSchema + ?Sized>(&mut self) -> String {
+        text(self.0.subschema_for::<T>().as_value())
     }
 
     /// The schemas to which the commands refer.

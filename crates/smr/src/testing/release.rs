@@ -80,7 +80,7 @@ impl<A: Application> Service<A> {
             Ok(chunks) => chunks,
             Err(why) => return Err(Refused { service: Box::new(self), why }),
         };
-        let Service { waiting, woken, checker, events, command_bytes_max, .. } = self;
+        let Service { waiting, woken, checker, events, command_bytes_max, visitors, .. } = self;
         let mut next = Service {
             slot,
             now: time,
@@ -89,6 +89,7 @@ impl<A: Application> Service<A> {
             checker,
             events,
             command_bytes_max,
+            visitors,
             ..Service::new(make)
         };
         next.replicas.iter_mut().for_each(|replica| or_panic(replica.restore(slot, chunks.clone())));

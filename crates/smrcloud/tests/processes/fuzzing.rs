@@ -114,6 +114,39 @@ fn correct_programs_have_no_finding_and_all_their_verbs_succeed() {
     passes(".", &[example("wallets")], 1500, 8);
 }
 
+/// Only `close` has a mistake. Both handlers would end their process without a user.
+const DESK: &str = r#"
+import os
+from smrcloud import Application, Context
+
+app = Application("desk", atomic=True)
+
+@app.command(allow="users")
+def greet(ctx: Context) -> str:
+    return ctx.user.id.hex() if ctx.user else os._exit(1)
+
+@app.command(allow=["clerk"])
+def close(ctx: Context) -> int:
+    return os.getpid() if ctx.user else os._exit(1)
+
+app.run()
+"#;
+
+#[test]
+#[ignore = "needs Python; .ci/run runs it"]
+fn verbs_with_allow_get_fitting_users_and_a_finding_repeats_with_them() {
+    let out = tempfile::tempdir().expect("a folder");
+    let program = [PYTHON.built("venv/bin/python"), out.path().join("desk.py")];
+    fs::write(&program[1], DESK).expect("a file");
+    let (_, report) =
+        smrcloud(".", &["fuzz", "--commands", "100", "--out", &out.path().to_string_lossy()], &program);
+    let [finding] = &report["findings"].as_array().expect("a list")[..] else { panic!("{report:#}") };
+    let [script, file] = ["script", "file"].map(|field| finding[field].as_str().expect("a text"));
+    assert!(script.starts_with("!fuzz\n!user ") && script.ends_with(" clerk\nclose\n"), "{report:#}");
+    assert_eq!(report["never_succeeded"], json!([]));
+    assert_eq!(smrcloud(".", &["try", "--script", file], &program).1["findings"][0]["kind"], "differs");
+}
+
 #[test]
 #[ignore = "needs Python; .ci/run runs it"]
 fn up_refuses_or_warns_of_a_broken_invariant_and_remembers_its_verdict() {

@@ -14,13 +14,17 @@ fn tried(scripts: &[impl AsRef<Path>], program: &str, argument: &str) -> Output 
 
 #[test]
 #[ignore = "starts real processes; .ci/run runs it"]
-fn rust_passes_the_conformance_scripts_for_types_and_releases() {
+fn rust_passes_the_conformance_scripts_for_types_users_and_releases() {
     let typed = ["1-arguments", "2-timers", "3-scans", "4-texts"].map(|name| format!("typed/{name}.txt"));
     let releases = tempfile::NamedTempFile::new().expect("a file");
     let refusal = "the state after slot 4: the snapshot cannot be used: key `free` of `prices`";
     let script = include_str!("../../../../sdk/conformance/releases/releases.txt");
     std::fs::write(&releases, script.replacen("key `debt`", refusal, 1)).expect("a file");
-    for output in [tried(&typed, "stub", "typed"), tried(&[&releases], "stub", "releases")] {
+    for output in [
+        tried(&typed, "stub", "typed"),
+        tried(&["users"], "stub", "users"),
+        tried(&[&releases], "stub", "releases"),
+    ] {
         assert!(output.status.success(), "{output:?}");
     }
 }

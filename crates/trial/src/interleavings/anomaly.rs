@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 use smr_app::{CommandOutcome, HostCommand};
+use smr_wire::web::{Identity, Visitor};
 
 use super::ORDERED_MAX;
 
@@ -63,9 +64,9 @@ impl Anomaly {
         let mut others = commands.to_vec();
         let victim = others.remove(victim);
         let message = format!(
-            "deadlock: `{}` ended with a fault when it ran side by side with {}: the commands waited for \
+            "deadlock: {} ended with a fault when it ran side by side with {}: the commands waited for \
              each other's locks.",
-            shown(&victim.command),
+            quoted(&victim),
             listed(&others)
         );
         others.insert(0, victim);
@@ -74,7 +75,7 @@ impl Anomaly {
     }
 
     fn new(kind: Kind, commands: &[HostCommand], entries: &[Entry], fact: &str, remedy: &str) -> Anomaly {
-        let commands = commands.iter().take(ORDERED_MAX).map(|one| shown(&one.command)).collect();
+        let commands = commands.iter().take(ORDERED_MAX).map(|one| shown(one.split().1)).collect();
         let entries: Vec<String> = entries.iter().take(NAMED_ENTRIES_MAX).map(named).collect();
         let concerned = match entries.len() {
             0 => String::new(),
@@ -97,14 +98,22 @@ pub(super) fn undecided(commands: &[HostCommand], why: &str) -> String {
 }
 
 fn listed(commands: &[HostCommand]) -> String {
-    let mut names: Vec<String> =
-        commands.iter().take(ORDERED_MAX).map(|one| format!("`{}`", shown(&one.command))).collect();
+    let mut names: Vec<String> = commands.iter().take(ORDERED_MAX).map(quoted).collect();
     if commands.len() > ORDERED_MAX {
         names.push(format!("{} more", commands.len() - ORDERED_MAX));
     }
     match names.split_last() {
         Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         _ => names.concat(),
+    }
+}
+
+fn quoted(command: &HostCommand) -> String {
+    match command.split() {
+        (Some(Visitor { identity: Identity::Subject { subject, .. }, .. }), bytes) => {
+            format!("`{}` of {}", shown(bytes), shown(subject.as_bytes()))
+        }
+        (_, bytes) => format!("`{}`", shown(bytes)),
     }
 }
 

@@ -78,3 +78,17 @@ fn only_an_exception_gives_its_fault_and_other_replies_keep_their_bytes() {
     }
     assert_eq!(replies(LOOKS_RAISED, JsonNumbers::Rounded), [LOOKS_RAISED; 2]);
 }
+
+#[test]
+fn declarations_that_do_not_know_allow_get_no_command_of_a_visitor() {
+    use crate::host::snapshot_reads::{ReadPoint, run_here};
+    let mut bench =
+        Bench::of(Both { state: State::new(), is_atomic: true }, HostConfig::new(preset::sequential()));
+    let work = SlotWork { commands: vec![of_visitor(b"declared")], ..work(1, &[]) };
+    let refusal = CommandOutcome::Answer(crate::declared::UNDECLARED.to_vec());
+    bench.host.execute_under(work.clone(), latest()).unwrap();
+    assert_eq!(plain(bench.run()), [executed(1, vec![Some(refusal.clone())], Vec::new())]);
+    let SlotWork { slot, time, seed, commands, .. } = work;
+    let point = ReadPoint { slot, end: None, time, seed, behaviour: Behaviour::LATEST };
+    assert_eq!(run_here(bench.host.readable().unwrap().begin(&point, commands, None).remove(0)), Ok(refusal));
+}

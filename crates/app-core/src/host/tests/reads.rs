@@ -51,6 +51,7 @@ fn reads_at_rest_end_before_a_panic_or_too_many_bytes_and_leave_the_state_usable
     assert_eq!(answered(&["10", "0", "10"]), 1);
     assert_eq!(answered(&["10", "11", "10"]), 1);
     assert_eq!(answered(&["10", "10", "10"]), 2);
+    assert!(bench.host.read_at_rest(Slot(1), &[of_visitor(b"10")]).is_empty());
     assert!(!bench.host.reads_at_rest(b"\xff") && !bench.host.reads_at_rest(b"writes"));
     bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
     assert!(matches!(bench.run()[..], [HostEvent::Checkpointed { .. }]));

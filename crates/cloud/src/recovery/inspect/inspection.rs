@@ -10,6 +10,7 @@ use smr_app::state::{Chunk, PageReader, stream_entry};
 use smr_plan::{Blueprint, ServiceName};
 use smr_replica::confirmation::{Command, Work};
 use smr_replica::system::SystemState;
+use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::InspectError;
@@ -273,7 +274,10 @@ fn timers(host: &HostState, query: &Query) -> Listing<PendingTimer> {
 fn waiting(host: &HostState, admitted: &Admitted<'_>, query: &Query) -> Listing<WaitingCommand> {
     let mut first = First::new(query);
     let begun = host.waiting().map(|it| (it.slot, it.deadline, it.caller, it.command));
-    let carried = admitted.carried.iter().map(|it| (admitted.slot, it.deadline, it.key.0, &it.bytes[..]));
+    let carried = admitted
+        .carried
+        .iter()
+        .map(|it| (admitted.slot, it.deadline, it.caller, Visitor::split(it.caller, &it.bytes).1));
     begun.chain(carried).enumerate().for_each(|(index, waiting)| first.add(index, || waiting));
     first.listing(|_, (slot, deadline, caller, command)| WaitingCommand {
         slot,

@@ -56,7 +56,7 @@ impl Recording {
         for operation in &self.operations {
             if let Operation::Execute(work, _) = operation {
                 let places = (0..).map(|position| (work.slot, position));
-                commands.extend(places.zip(work.commands.iter().map(|it| &it.command[..])));
+                commands.extend(places.zip(work.commands.iter().map(|it| it.split().1)));
             }
         }
         commands

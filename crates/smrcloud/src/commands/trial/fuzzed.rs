@@ -4,6 +4,7 @@ use std::path::Path;
 
 use smr_app_fuzz::{Call, HEADER, History, Step, Subject};
 use smr_text::layout::fitted;
+use smr_trial::Caller;
 
 use super::script::Action;
 use super::{Case, Failed, Verdict, scripts_in};
@@ -46,21 +47,21 @@ pub(super) fn check(builds: &[Subject], scripts: &[Vec<Case>], output: Output) -
 }
 
 fn history_of(cases: &[Case]) -> History {
-    let (mut history, mut slot, mut client) = (Vec::new(), Vec::new(), 0);
+    let (mut history, mut slot, mut caller) = (Vec::new(), Vec::new(), Caller::Client(0));
     for case in cases {
         match &case.action {
             Action::Beside { command, times } => {
-                slot.extend((0..*times).map(|_| Call::new(client, command.clone())));
+                slot.extend((0..*times).map(|_| Call::new(caller.clone(), command.clone())));
             }
             Action::Command(command) => {
-                slot.push(Call::new(client, command.clone()));
+                slot.push(Call::new(caller.clone(), command.clone()));
                 history.push(Step::Slot(std::mem::take(&mut slot)));
             }
             Action::Together(commands) => {
-                slot.extend(commands.iter().map(|command| Call::new(client, command.clone())));
+                slot.extend(commands.iter().map(|command| Call::new(caller.clone(), command.clone())));
                 history.extend((!slot.is_empty()).then(|| Step::Slot(std::mem::take(&mut slot))));
             }
-            Action::As(next) => client = *next,
+            Action::As(next) => caller = next.clone(),
             Action::PassMs(time_ms) => history.push(Step::PassMs(*time_ms)),
             Action::KillAfter(steps) => history.push(Step::KillAfter(*steps)),
             Action::Restart | Action::Restore => history.push(Step::Restart),

@@ -5,8 +5,11 @@ use std::str::FromStr;
 use smr_commands::form;
 use smr_gateway::command_of;
 use smr_text::units::{Kind, Quantity};
+use smr_trial::Caller;
 
 const PASS: Quantity = Quantity { kind: Kind::Duration, bare: Some(1), range: 0..=u64::MAX, example: "10s" };
+
+const USER_FORMS: &str = r#"write `!user NAME [ROLE...]` or `!user {"name":"ann","roles":[],"claims":{}}`"#;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Line {
@@ -34,7 +37,7 @@ pub(super) enum Action {
     /// A command that runs as if the state exceeded its limit.
     Full(Vec<u8>),
     PassMs(u64),
-    As(u8),
+    As(Caller),
     KillAfter(u32),
     Restore,
     Restart,
@@ -85,7 +88,11 @@ fn directive(text: &str) -> Result<Action, String> {
         ("interleave", "") => Action::Interleave,
         ("full", command) => Action::Full(command.into()),
         ("pass", time) => Action::PassMs(PASS.read(time).map_err(|bad| format!("`!pass {time}`: {bad}"))?),
-        ("as", client) => Action::As(number(client, None)?),
+        ("as", client) => Action::As(Caller::Client(number(client, None)?)),
+        ("anonymous", browser) => Action::As(Caller::Anonymous(number(browser, Some(0))?)),
+        ("user", user) => {
+            Action::As(Caller::User(user.parse().map_err(|why| format!("{why}; {USER_FORMS}"))?))
+        }
         ("kill", steps) => Action::KillAfter(number(steps, Some(0))?),
         ("restore", "") => Action::Restore,
         ("restart", "") => Action::Restart,
@@ -95,7 +102,8 @@ fn directive(text: &str) -> Result<Action, String> {
         ("digest", "") => Action::Digest,
         _ => {
             return Err(
-                "there are !pass TIME, !as N, !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
+                "there are !pass TIME, !as N, !user NAME [ROLE...], !anonymous [N], \
+                 !kill [STEPS], !restore, !digest, !full COMMAND, !named VERB [OBJECT], \
                  !declarations, !release [ARG...], !restart, !reload, !fuzz, !interleave, !together, !beside, \
                  !words and !hex".into()
             );
@@ -152,6 +160,8 @@ mod tests {
             "!hex é",
             "!pass",
             "!as 256",
+            "!user",
+            "!anonymous ann",
             "!restore now",
             "&x y",
             "!words [1]",

@@ -4,9 +4,8 @@ use serde::Serialize;
 use smr_app::declared::decode;
 use smr_app::{CommandFault, CommandOutcome, HostCommand};
 use smr_cloud::timers::ListedTimer;
-use smr_crypto::PublicKey;
 use smr_trial::interleavings::{Anomaly, Findings};
-use smr_trial::{Event, Program, Trial, TrialError, Tried};
+use smr_trial::{Caller, Event, Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;
 use smr_wire::client::{Refusal, STATE_FULL};
 
@@ -20,7 +19,7 @@ pub(super) struct Session {
     /// The first version, if further arguments reach it.
     program: Option<Program>,
     command_bytes_max: usize,
-    client: u8,
+    caller: Caller,
     interleaves: bool,
     beside: Vec<HostCommand>,
 }
@@ -32,6 +31,9 @@ pub(super) struct Report {
     beside: Vec<Reply>,
     #[serde(flatten)]
     reply: Reply,
+    /// The id of the caller that the action has selected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    caller: Option<ClientId>,
     woken: Vec<Reply>,
     events: Vec<Event>,
     pub(super) parked: Vec<ListedTimer>,
@@ -49,18 +51,25 @@ struct Reply {
 
 impl Session {
     pub(super) fn new(trial: Trial, program: Option<Program>, command_bytes_max: usize) -> Session {
-        Session { trial, program, command_bytes_max, client: 0, interleaves: false, beside: Vec::new() }
+        Session {
+            trial,
+            program,
+            command_bytes_max,
+            caller: Caller::Client(0),
+            interleaves: false,
+            beside: Vec::new(),
+        }
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<Report, TrialError> {
         let mut tried = Tried::default();
         match action {
             Action::Command(command) => {
-                self.add(command, 1)?;
+                self.add(&command, 1)?;
                 return self.execute();
             }
             Action::Together(commands) => {
-                commands.into_iter().try_for_each(|command| self.add(command, 1))?;
+                commands.into_iter().try_for_each(|command| self.add(&command, 1))?;
                 return self.act(Action::Flush);
             }
             Action::Interleave => self.interleave(),
@@ -70,9 +79,12 @@ impl Session {
                 self.trial.exceed_limit();
                 return self.act(Action::Command(command));
             }
-            Action::Beside { command, times } => self.add(command, times.into())?,
+            Action::Beside { command, times } => self.add(&command, times.into())?,
             Action::PassMs(time_ms) => tried = self.trial.pass(time_ms)?,
-            Action::As(client) => self.client = client,
+            Action::As(caller) => {
+                self.caller = caller;
+                return Ok(Report { caller: Some(self.caller.id()), ..Report::default() });
+            }
             Action::KillAfter(steps) => self.trial.kill_after(steps)?,
             Action::Restore => tried = self.trial.restore()?,
             Action::Restart => tried = self.trial.restart()?,
@@ -114,18 +126,17 @@ impl Session {
     /// Executes the added commands in one slot. As in a service, the host never gets one that is too large.
     fn execute(&mut self) -> Result<Report, TrialError> {
         let mut commands = std::mem::take(&mut self.beside);
-        let fits = |command: &HostCommand| command.command.len() <= self.command_bytes_max;
+        let fits = |command: &HostCommand| command.split().1.len() <= self.command_bytes_max;
         let too_large: Vec<usize> = (0..commands.len()).filter(|index| !fits(&commands[*index])).collect();
         commands.retain(fits);
         Ok(Report::new(self.trial.execute(commands)?, &too_large))
     }
 
-    fn add(&mut self, command: Vec<u8>, times: usize) -> Result<(), TrialError> {
+    fn add(&mut self, command: &[u8], times: usize) -> Result<(), TrialError> {
         if self.beside.len() + times > BESIDE_MAX {
             return Err(TrialError::Failed(format!("at most {BESIDE_MAX} commands can run side by side")));
         }
-        let caller = ClientId(PublicKey([self.client; 32]));
-        self.beside.extend(std::iter::repeat_n(HostCommand { caller, command }, times));
+        self.beside.extend(std::iter::repeat_n(self.caller.command(command), times));
         Ok(())
     }
 }
@@ -144,6 +155,7 @@ impl Report {
         Report {
             reply,
             beside,
+            caller: None,
             woken,
             events: tried.events,
             parked,
