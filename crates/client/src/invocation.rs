@@ -19,7 +19,8 @@
 //! the lowest number that the service still answers.
 
 mod contacts;
-pub mod event;
+pub mod envelopes;
+mod event;
 mod exchange;
 mod keyed;
 mod pushes;
@@ -41,6 +42,7 @@ use smr_wire::{
 };
 
 use self::contacts::{Contacts, doubled};
+use self::envelopes::{Question, question_in};
 pub use self::event::{ContactId, Effect, Event, Report, Ticket};
 use self::exchange::Exchange;
 use crate::chance::Chance;
@@ -123,6 +125,8 @@ struct Caller {
     expires: Timestamp,
     /// Whether the command begins with the header of an idempotency key.
     is_keyed: bool,
+    /// The envelope that the command carries.
+    question: Option<Question>,
 }
 
 impl Caller {
@@ -280,7 +284,7 @@ impl Invocation {
             let waiting = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
             Failure::Overloaded { waiting, bytes: self.waiting_bytes }
         } else {
-            self.enqueue(caller, command);
+            self.enqueue(Caller { question: question_in(&command), ..caller }, command);
             return;
         };
         self.effects.push(Effect::Done { ticket: caller.ticket, result: Err(failure) });
@@ -296,7 +300,14 @@ impl Invocation {
     fn caller(&self, ticket: Ticket, limit_ms: u64) -> Caller {
         let limit_ms = limit_ms.clamp(1, DEADLINE_MS_MAX);
         let expires = self.clock.plus_ms(limit_ms - (limit_ms / REPLY_SHARE).min(REPLY_MS_MAX));
-        Caller { ticket, limit_ms, deadline: self.clock.plus_ms(limit_ms), expires, is_keyed: false }
+        Caller {
+            ticket,
+            limit_ms,
+            deadline: self.clock.plus_ms(limit_ms),
+            expires,
+            is_keyed: false,
+            question: None,
+        }
     }
 
     fn again(&mut self, ticket: Ticket, unknown: Unknown, limit_ms: u64) {
@@ -310,7 +321,8 @@ impl Invocation {
             return;
         }
         let is_keyed = about.session.is_of_0_3() && KeyHeader::split(&unknown.command).is_some();
-        let caller = Caller { is_keyed, ..self.caller(ticket, limit_ms) };
+        let caller =
+            Caller { is_keyed, question: question_in(&unknown.command), ..self.caller(ticket, limit_ms) };
         let command = Command { number: about.number, bytes: unknown.command };
         let exchange = |timed| Exchange::of_commands(about.session, vec![timed]);
         let exchange = match &mut self.session {
@@ -409,7 +421,7 @@ impl Invocation {
     fn window_end(&self, id: SessionId, next: RequestNumber) -> RequestNumber {
         let from = CommandId { session: id, number: RequestNumber(0) };
         let to = CommandId { session: id, number: RequestNumber(u64::MAX) };
-        let oldest = self.asked.range(from..=to).find(|(_, asked)| !asked.is_repeated);
+        let oldest = self.asked.range(from..=to).find(|(_, asked)| asked.holds_window());
         let oldest = oldest.map_or(next, |(about, _)| about.number);
         RequestNumber(oldest.0.saturating_add(u64::from(self.config.window)))
     }

@@ -5,7 +5,8 @@
 //! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate;
 //! - [`idempotency`]: commands with a key;
 //! - [`stream`]: events, their cursors and consumers;
-//! - [`delivery`]: attempts at events, skips and redeliveries.
+//! - [`delivery`]: attempts at events, skips and redeliveries;
+//! - [`web`]: calls of browsers, their users, and proofs that name the question.
 
 pub mod client;
 pub mod codec;
@@ -13,6 +14,7 @@ pub mod delivery;
 pub mod idempotency;
 pub mod ids;
 pub mod stream;
+pub mod web;
 
 pub use client::{
     Access, Call, Command, Descriptor, EndpointCertificate, Endpoints, FromContact, Hint, Outcome, Refusal,

@@ -44,7 +44,7 @@ impl Invocation {
         }
     }
 
-    fn reply(&mut self, contact: ContactId, reply: Reply) {
+    fn reply(&mut self, contact: ContactId, mut reply: Reply) {
         let Some(asked) = self.asked.get(&reply.about).copied() else {
             let CommandId { session, number } = reply.about;
             return match self.session {
@@ -54,7 +54,7 @@ impl Invocation {
                 _ => self.effects.push(Effect::Report(Report::Surplus(contact))),
             };
         };
-        if let Err(lie) = self.judge(contact, &reply, asked) {
+        if let Err(lie) = self.judge(contact, &mut reply, asked) {
             if lie == Lie::Signature && self.doubts(contact, reply.about, asked.exchange) {
                 let frame = ToContact::Refute { client: self.client, about: reply.about };
                 return self.effects.push(Effect::Send { contact, frame });
@@ -126,8 +126,15 @@ impl Invocation {
         Ok(())
     }
 
-    fn judge(&mut self, contact: ContactId, reply: &Reply, asked: Asked) -> Result<(), Lie> {
+    fn judge(&mut self, contact: ContactId, reply: &mut Reply, asked: Asked) -> Result<(), Lie> {
+        if self.is_bound(reply, asked) {
+            return Ok(());
+        }
         self.verify(contact, reply, self.client)?;
+        if asked.question_for(&reply.outcome).is_some() {
+            // A service that knows no envelopes signs the usual leaf, which proves nothing to their sender.
+            reply.proof = ReplyProof::Channel { slot: reply.proof.slot() };
+        }
         let is_fit = match &reply.outcome {
             Outcome::Opened(_) => asked.caller.is_none(),
             Outcome::Answer(_) => asked.caller.is_some(),
@@ -165,7 +172,8 @@ impl Invocation {
 
     fn conclude(&mut self, reply: Reply, asked: Asked) {
         let CommandId { session, number } = reply.about;
-        let result = match reply.outcome {
+        let encoded = asked.question_for(&reply.outcome).map(|_| smr_wire::encode(&reply.outcome));
+        let result = match encoded.map_or(reply.outcome, Outcome::Answer) {
             Outcome::Opened(id) => {
                 // Counting from the sending would let commands run late if a contact held the request back.
                 self.session = Session::Open { id, next: RequestNumber(1), opened: self.clock };
@@ -181,14 +189,7 @@ impl Invocation {
                 }
                 Ok(Certified { outcome, slot, number })
             }
-            expired if is_expired(&expired) => Err(Failure::Expired),
-            Outcome::Fault(text) if text.starts_with(TRY_LATER) => {
-                Err(Failure::Forbidden { why: UNAVAILABLE })
-            }
-            Outcome::Fault(text) => Err([NO_RIGHTS, READS_ONLY, STATE_FULL, KEY_REUSED, KEYS_FULL]
-                .into_iter()
-                .find(|why| *why == text)
-                .map_or(Failure::Fault(text), |why| Failure::Forbidden { why })),
+            Outcome::Fault(text) => Err(Failure::of_fault(text)),
             Outcome::Refused(refusal) => {
                 self.note_refusal(session, refusal);
                 Err(Failure::Refused(refusal))
@@ -261,6 +262,21 @@ impl Invocation {
             self.fail_waiting(&Failure::Unwelcome { why: why.clone() });
         }
         self.effects.push(Effect::Report(Report::Hint { contact, hint }));
+    }
+}
+
+impl Failure {
+    /// The failure that the text of an [`Outcome::Fault`] stands for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_fault(text: String) -> Failure {
+        match [NO_RIGHTS, READS_ONLY, STATE_FULL, KEY_REUSED, KEYS_FULL].into_iter().find(|why| *why == text)
+        {
+            Some(why) => Failure::Forbidden { why },
+            None if text == EXPIRED => Failure::Expired,
+            None if text.starts_with(TRY_LATER) => Failure::Forbidden { why: UNAVAILABLE },
+            None => Failure::Fault(text),
+        }
     }
 }
 
