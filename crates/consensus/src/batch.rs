@@ -211,7 +211,20 @@ impl Batch {
             return Err(Refused::BatchLimit);
         }
         self.entries().iter().try_for_each(|entry| entry.check_size(limits))?;
-        Entry::check_passed_on(self.entries(), group, verifier)
+        Entry::check_passed_on(self.entries(), group, verifier)?;
+        self.prepare_envelopes(verifier);
+        Ok(())
+    }
+
+    /// Admission judges each envelope in the event loop, and then finds its signature in the cache.
+    fn prepare_envelopes(&self, verifier: &Verifier) {
+        let mut claims = Vec::new();
+        for entry in self.entries() {
+            if let EntryBody::Client(request) = entry.body() {
+                claims.extend(request.call.envelope_claims());
+            }
+        }
+        let _ = claims.is_empty() || verifier.verify_all(&claims);
     }
 }
 

@@ -78,7 +78,7 @@ pub use parameters::{config, round_trips, scheduling, settings, tuning, version}
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::{
     adoption, configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights,
-    sessions, settling, snapshot, staging, state_size, system, timers,
+    sessions, settling, snapshot, staging, state_size, system, timers, web,
 };
 
 pub use config::Config;
@@ -95,6 +95,7 @@ pub use orders::administrator::NewAdministrator;
 pub use orders::adopt::Adopt;
 pub use orders::checkpoint::CheckpointOrder;
 pub use orders::interruption::Interruption;
+pub use orders::policy::NewPolicy;
 pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;

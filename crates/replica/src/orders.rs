@@ -13,6 +13,7 @@ pub mod checkpoint;
 pub mod interruption;
 mod members;
 pub mod pause;
+pub mod policy;
 mod release;
 pub mod reversal;
 pub mod rights;
@@ -108,6 +109,7 @@ orders! {
     Adopt(adopt::Adopt) = 68,
     Interruption(interruption::Interruption) = 72,
     Stage(stage::Stage) = 73,
+    Policy(policy::NewPolicy) = 74,
 }
 
 impl Order {

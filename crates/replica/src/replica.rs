@@ -10,12 +10,14 @@ mod confirming;
 mod dump;
 pub mod early_messages;
 mod endpoints;
+mod envelopes;
 mod execution;
 mod full_log;
 mod handover;
 mod idempotency;
 mod idle_checkpoint;
 mod invariants;
+mod key_fetching;
 pub mod key_generation;
 mod keys;
 mod offline;
@@ -70,6 +72,7 @@ use self::confirming::{Confirming, Report};
 pub use self::dump::Dump;
 use self::handover::Handover;
 use self::idle_checkpoint::Idling;
+use self::key_fetching::Fetching;
 use self::keys::Keys;
 pub use self::offline::Offline;
 use self::orders::PendingOrder;
@@ -215,6 +218,7 @@ pub struct Replica {
     replaying: Replaying,
     idling: Idling,
     pace: Pace,
+    fetching: Fetching,
     round_trips: RoundTrips,
 }
 
@@ -240,7 +244,7 @@ struct Executing {
     time: Timestamp,
     /// The time that its commands see.
     agreed_time: Timestamp,
-    lookups: Vec<idempotency::Lookup>,
+    lookups: idempotency::Lookups,
     /// The version under which the slot runs.
     version: Version,
 }
@@ -364,6 +368,7 @@ impl Replica {
             replaying: Replaying::default(),
             idling: Idling::default(),
             pace: Pace::default(),
+            fetching: Fetching::default(),
             agreed: genesis.config.clone(),
             round_trips: RoundTrips::default(),
             settings: None,
@@ -450,6 +455,7 @@ impl Replica {
                 self.replaying.note_starving();
                 self.offer_system(&SystemCommand::Fill { end: self.system.slot });
             }
+            Event::ProviderKeys { issuer, keys } => self.on_provider_keys(issuer, keys),
             Event::TimersDue => self.on_timers_due(),
             Event::Checkpointed { slot, state } => self.on_checkpointed(slot, state),
             Event::Snapshot { slot, turn, state } => self.on_chunked(slot, turn, state),
@@ -494,6 +500,7 @@ impl Replica {
             scheduling: self.system.configurations.current().scheduling.clone(),
             next_agreed: self.system.configurations.last().agreed.clone(),
             rights: self.system.rights.clone(),
+            web: self.system.web.status(self.clock, &self.local.group),
             programs: self.system.programs.clone(),
             unreleased: self.is_unreleased(),
             program: self.running_program().program,

@@ -19,11 +19,13 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::threshold::{ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, merkle};
 use smr_wire::client::CommandId;
+use smr_wire::web::Bound;
 use smr_wire::{ClientId, Epoch, Outcome, Refusal, ReplicaId, Reply, ReplyProof, ServiceId, Slot, Timestamp};
 
 use self::places::Places;
 use self::waiting::Waiting;
 use crate::state::sessions::{Key, bytes_of};
+use crate::state::web::Question;
 
 /// A statement for the service to sign. Statements of one kind are ordered by age.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
@@ -86,11 +88,15 @@ const UNEXPIRING_BYTES: u64 = 16 << 20;
 /// each, and that command.
 pub type Copies = BTreeMap<usize, CommandId>;
 
+/// The replies of a block that answer an envelope, by their index.
+pub type Questions = BTreeMap<usize, Question>;
+
 /// The replies of a slot after all its commands have ended.
 #[derive(Clone, Debug)]
 pub struct Block {
     members: Vec<Member>,
     copies: Copies,
+    questions: Questions,
     bytes: u64,
     tree: merkle::Tree,
     proof: Option<BlockProof>,
@@ -110,20 +116,37 @@ pub enum BlockProof {
 
 impl Block {
     /// Creates the block from commands that have all ended.
-    pub fn close(members: Vec<Member>) -> Block {
-        let leaves = members
-            .iter()
-            .map(|member| Reply::leaf(&member.client, &member.about, member.outcome()))
-            .collect();
+    pub fn close(members: Vec<Member>, questions: Questions) -> Block {
+        let leaf = |(index, member): (usize, &Member)| match questions.get(&index) {
+            Some(question) if Bound::covers(member.outcome()) => {
+                Bound::leaf(&question.digest, member.outcome())
+            }
+            _ => Reply::leaf(&member.client, &member.about, member.outcome()),
+        };
+        let leaves = members.iter().enumerate().map(leaf).collect();
         let bytes = members.iter().map(|member| MEMBER_BYTES + bytes_of(member.outcome())).sum();
         let tree = merkle::Tree::new(leaves);
-        Block { members, copies: Copies::new(), bytes, tree, proof: None, is_checked: false, period: 0 }
+        Block {
+            members,
+            copies: Copies::new(),
+            questions,
+            bytes,
+            tree,
+            proof: None,
+            is_checked: false,
+            period: 0,
+        }
     }
 
     /// Notes which replies are copies, so that a correction reaches them.
     #[must_use]
     pub fn with(self, copies: Copies) -> Block {
         Block { copies, ..self }
+    }
+
+    /// Whether an envelope asks for the signature of the service.
+    pub(crate) fn wants_proof(&self) -> bool {
+        self.questions.values().any(|question| question.wants_proof)
     }
 
     pub fn root(&self) -> Digest {
@@ -330,7 +353,9 @@ impl Blocks {
             let member = &block.members[index];
             let about = block.copies.get(&index).unwrap_or(&member.about);
             let is_refused = matches!(member.state, MemberState::Ended(Outcome::Refused(_)));
-            (member.client, *about) == *key && member.state != state && !is_refused
+            // Another gateway may have brought the repeat of an envelope.
+            let client = if block.copies.contains_key(&index) { key.0 } else { member.client };
+            (client, *about) == *key && member.state != state && !is_refused
         };
         let mut corrected = Vec::new();
         for (slot, block) in self.blocks.range_mut(first..) {
@@ -343,7 +368,8 @@ impl Blocks {
             let mut members = std::mem::take(&mut block.members);
             wrong.into_iter().for_each(|index| members[index].state = state.clone());
             let copies = std::mem::take(&mut block.copies);
-            *block = Block { period: block.period, copies, ..Block::close(members) };
+            let questions = std::mem::take(&mut block.questions);
+            *block = Block { period: block.period, copies, ..Block::close(members, questions) };
             self.bytes = self.bytes + block.bytes - before;
             corrected.push(*slot);
         }
@@ -551,10 +577,14 @@ mod tests {
             state: MemberState::Ended(Outcome::Answer(vec![0; 5 << 20])),
             ..member(number)
         };
-        (1..=6).for_each(|slot| drop(blocks.add(Slot(slot), Block::close(vec![large(slot)]))));
+        (1..=6).for_each(|slot| drop(blocks.add(Slot(slot), closed(vec![large(slot)]))));
         assert_eq!(blocks.expire(|_, age| age > 1), []);
         assert_eq!(blocks.expire(|members, age| age > 1 && members[0].about.number.0 != 2), [key(1)]);
         assert_eq!((blocks.expire(|_, _| true), blocks.oldest()), (vec![key(2), key(3)], Slot(3)));
+    }
+
+    fn closed(members: Vec<Member>) -> Block {
+        Block::close(members, Questions::new())
     }
 
     fn member(number: u64) -> Member {
@@ -570,7 +600,7 @@ mod tests {
     fn a_reply_leads_to_the_statement_that_was_signed() {
         let service = ServiceId(Digest::of("TEST", &[]));
         let mut blocks = Blocks::new(16, 1 << 20);
-        blocks.add(Slot(3), Block::close((1..=5).map(member).collect()));
+        blocks.add(Slot(3), closed((1..=5).map(member).collect()));
         assert_eq!(blocks.get(Slot(3)).and_then(|b| b.reply(Slot(3), 0)), None, "not signed yet");
         assert!(!blocks.is_proven(Slot(3)));
         let signature = ServiceSignature([7; 96]);
@@ -587,8 +617,8 @@ mod tests {
     #[test]
     fn old_blocks_go_and_the_latest_place_of_a_reply_stays() {
         let mut blocks = Blocks::new(16, 1 << 20);
-        blocks.add(Slot(1), Block::close(vec![member(1), member(2)]));
-        blocks.add(Slot(17), Block::close(vec![member(1)]));
+        blocks.add(Slot(1), closed(vec![member(1), member(2)]));
+        blocks.add(Slot(17), closed(vec![member(1)]));
         assert!(blocks.get(Slot(1)).is_none());
         assert_eq!(blocks.find(&key(1)), Some((Slot(17), 0)));
         assert_eq!(blocks.find(&key(2)), None);
@@ -607,7 +637,7 @@ mod tests {
         let mut blocks = Blocks::new(1000, 4 << 20);
         for slot in 1..=100 {
             let large = with(slot, Outcome::Answer(vec![0; 1 << 20]));
-            let lost = blocks.add(Slot(slot), Block::close(vec![large]));
+            let lost = blocks.add(Slot(slot), closed(vec![large]));
             assert_eq!(lost.as_slice(), if slot > 3 { vec![key(slot - 3)] } else { vec![] });
             assert!(blocks.bytes <= 4 << 20);
         }
@@ -615,7 +645,7 @@ mod tests {
         assert_eq!((blocks.blocks.len(), found, blocks.oldest()), (3, 3, Slot(97)));
         assert!(!blocks.wants(Slot(97)) && blocks.wants(Slot(98)));
         let huge = with(101, Outcome::Answer(vec![0; 8 << 20]));
-        assert_eq!(blocks.add(Slot(101), Block::close(vec![huge])).len(), 3);
+        assert_eq!(blocks.add(Slot(101), closed(vec![huge])).len(), 3);
         assert_eq!(blocks.find(&key(101)), Some((Slot(101), 0)), "the last one stays");
     }
 
@@ -623,7 +653,7 @@ mod tests {
     fn blocks_may_fill_their_room_to_the_last_byte() {
         let mut blocks = Blocks::new(1000, 4 * (MEMBER_BYTES + 1));
         let lost: Vec<usize> =
-            (1..=5).map(|slot| blocks.add(Slot(slot), Block::close(vec![member(slot)])).len()).collect();
+            (1..=5).map(|slot| blocks.add(Slot(slot), closed(vec![member(slot)])).len()).collect();
         assert_eq!(lost, [0, 0, 0, 0, 1]);
     }
 
@@ -631,14 +661,14 @@ mod tests {
     fn a_stale_refusal_does_not_replace_a_stored_reply() {
         let mut blocks = Blocks::new(16, 1 << 20);
         let stale = || with(1, Outcome::Refused(Refusal::Stale));
-        blocks.add(Slot(1), Block::close(vec![member(1)]));
-        blocks.add(Slot(2), Block::close(vec![stale(), member(2)]));
+        blocks.add(Slot(1), closed(vec![member(1)]));
+        blocks.add(Slot(2), closed(vec![stale(), member(2)]));
         assert_eq!(blocks.find(&key(1)), Some((Slot(1), 0)));
         let mut waiting = Waiting::default();
         [1, 2].into_iter().for_each(|number| waiting.add(key(number), crate::ConnectionId(1)));
         assert_eq!(blocks.answered_by(Slot(2), &waiting).collect::<Vec<_>>(), [key(2)]);
-        blocks.add(Slot(17), Block::close(vec![stale()]));
-        assert_eq!(blocks.add(Slot(18), Block::close(vec![])), [key(2)]);
+        blocks.add(Slot(17), closed(vec![stale()]));
+        assert_eq!(blocks.add(Slot(18), closed(vec![])), [key(2)]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! A replica as the contact of clients: what it executes, stores, repeats and drops.
 
+mod envelopes;
 mod idempotency;
 
 use std::collections::VecDeque;
@@ -48,7 +49,11 @@ impl Bench {
     }
 
     fn at(version: Version, config: Config) -> Bench {
-        let first = FirstConfiguration::clone(&crate::common::genesis(ProtocolName::Solo, 0));
+        Bench::under(ProtocolName::Solo, version, config)
+    }
+
+    fn under(protocol: ProtocolName, version: Version, config: Config) -> Bench {
+        let first = FirstConfiguration::clone(&crate::common::genesis(protocol, 0));
         let genesis = Genesis::new(FirstConfiguration { config, ..first }, version);
         genesis.validate().expect("valid");
         let (incarnation, verifier) = (genesis.members[0].incarnation, Arc::new(Verifier::new(8)));

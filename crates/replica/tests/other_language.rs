@@ -169,7 +169,7 @@ impl Service {
         let (group, shares) = generate_key();
         let id = ServiceId(Digest::of("TEST", &[b"service"]));
         let mut blocks = Blocks::new(16, 1 << 20);
-        blocks.add(SLOT, Block::close(members()));
+        blocks.add(SLOT, Block::close(members(), Default::default()));
         let statement = blocks.get(SLOT).expect("just added").statement(&id, SLOT);
         let signed: Vec<_> = shares.iter().map(|share| (share.index(), share.sign(&statement))).collect();
         let combined = group.combine_verified(&statement, &[signed[1], signed[3]]).expect("good shares");

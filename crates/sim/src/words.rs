@@ -558,6 +558,7 @@ fn system(command: &SystemCommand) -> String {
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
         SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
+        SystemCommand::ProviderKeys(_) => "reports the keys of a provider".to_owned(),
         SystemCommand::Staged { vote, .. } => match vote {
             StageVote::Ready => "has the next program ready".to_owned(),
             StageVote::Switched(_) => "has given the next program its state".to_owned(),

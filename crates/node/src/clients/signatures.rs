@@ -45,6 +45,18 @@ impl Checking {
         if self.check(entry.claim(voters)?).await { Ok(()) } else { Err(entry.unsigned()) }
     }
 
+    /// Verifies the signatures of envelopes, so that the event loop finds the valid ones in the cache.
+    pub(crate) async fn prepare(&self, claims: Vec<Claim>) {
+        let mut verdicts = Vec::with_capacity(claims.len());
+        for claim in claims {
+            let (answer, verdict) = oneshot::channel();
+            verdicts.extend(self.0.send((claim, answer)).await.is_ok().then_some(verdict));
+        }
+        for verdict in verdicts {
+            let _ = verdict.await;
+        }
+    }
+
     /// Whether a signature is valid.
     async fn check(&self, claim: Claim) -> bool {
         let (answer, verdict) = oneshot::channel();

@@ -289,6 +289,7 @@ async fn take_request(
         return say(Hint::NotReady);
     }
     let closes = if let Call::Close { session } = request.call { Some(session) } else { None };
+    let envelopes = request.call.envelope_claims().collect();
     let entry = Entry::new(EntryBody::Client(request));
     let bytes_max = runtime.genesis.config.request_bytes_max;
     if entry.bytes() > bytes_max as usize {
@@ -304,6 +305,7 @@ async fn take_request(
         };
         return say(Hint::Unacceptable(why));
     }
+    runtime.checking.prepare(envelopes).await;
     let name = match runtime.clients.begin(connection.socket, client, &abouts, Instant::now()) {
         Ok(name) => name,
         Err(turned_away) => {

@@ -18,6 +18,7 @@ use smr_consensus::{Entry, EntryBody, Group, Written};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, PublicKey, Signature, dkg};
 use smr_wire::client::{CommandId, Contact};
+use smr_wire::web::Sealed;
 use smr_wire::{ClientId, ConfigurationNumber, Hint, ReplicaId, Reply, Slot, Timestamp};
 
 use crate::genesis::{Genesis, Member};
@@ -40,6 +41,7 @@ use crate::state::sessions::Key;
 use crate::state::settling::CommandRun;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
+use crate::state::web::ProviderKey;
 use crate::witness::Accepted;
 
 /// An event, and the machine's clock at that moment.
@@ -149,6 +151,11 @@ pub enum Event {
     Starving,
     /// By this machine's clock, a command's timer has expired.
     TimersDue,
+    /// Result of [`Effect::FetchKeys`].
+    ProviderKeys {
+        issuer: String,
+        keys: Vec<ProviderKey>,
+    },
     /// Result of [`Effect::Checkpoint`]: the application's state after a slot.
     Checkpointed {
         slot: Slot,
@@ -223,9 +230,14 @@ impl Event {
             }
             EntryBody::System(_) => false,
         };
-        if all(&|command| host.reads_at_rest(command)) {
+        let only_reads = |command: &[u8]| host.readable().is_some_and(|host| host.only_reads(command));
+        let fits_snapshot = |command: &[u8]| match Sealed::of(command) {
+            Some(sealed) => sealed.envelope.plain_read().is_some_and(only_reads),
+            None => only_reads(command),
+        };
+        if all(&|command| Sealed::of(command).is_none() && host.reads_at_rest(command)) {
             Event::Reads { connection, entry, source: ReadSource::AtRest }
-        } else if host.readable().is_some_and(|host| all(&|command| host.only_reads(command))) {
+        } else if all(&fits_snapshot) {
             Event::Reads { connection, entry, source: ReadSource::Snapshot }
         } else {
             Event::Request { connection, entry }
@@ -260,6 +272,11 @@ pub enum Effect {
     Deal(Box<Attempt>),
     /// Change the stored keys, also in a service in memory. If that fails, the replica asks again.
     ChangeKeys(KeyChange),
+    /// Fetch the keys of an OpenID provider; see [`crate::web::Policy`]. If that fails, the replica asks again.
+    FetchKeys {
+        issuer: String,
+        private_hosts: Option<Vec<String>>,
+    },
     Execute(SlotWork, SlotRules),
     /// Take the application's state after this slot. All slots up to it must have ended, and no later one may
     /// have begun.

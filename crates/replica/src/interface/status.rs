@@ -16,6 +16,7 @@ use crate::state::erasure::OldShares;
 use crate::state::programs::{OtherProgram, Programs};
 use crate::state::rights::Rights;
 use crate::state::settling::ProgramFault;
+use crate::state::web::WebStatus;
 use crate::witness::Difference;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -119,6 +120,7 @@ pub struct Status {
     pub next_agreed: AgreedSettings,
     /// What clients may do after the last admitted slot.
     pub rights: Rights,
+    pub web: WebStatus,
     /// Whether the log names another program than that of this replica, which then executes nothing.
     pub unreleased: bool,
     /// The build that this replica runs.

@@ -1,6 +1,7 @@
 //! The figures of a replica that show whether its service will keep running, and their limits. `status` and
 //! the alerts both judge by [`Vitals::shows`].
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use crate::membership::pairing::{Inherited, Pairing};
 use crate::parameters::config::ENDLESS_MS;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
 use crate::state::staging::Cancellation;
+use crate::state::web::WebStatus;
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which
 /// `status` calls a service stalled, so the cause is known by then.
@@ -71,6 +73,9 @@ pub struct Vitals {
     pub execution_wait_ms: u64,
     pub timers: TimerVitals,
     pub streams: Vec<StreamStatus>,
+    pub web: WebStatus,
+    /// Why the last attempt to fetch the keys of a provider has failed, by issuer.
+    pub fetch_failures: BTreeMap<String, String>,
     /// The planned replacement in which the replica takes part.
     pub pairing: Option<Pairing>,
     pub inherited: Inherited,

@@ -2,7 +2,7 @@
 
 use super::{Applied, Genesis, Kind, SystemState, Version};
 use crate::signed::signed;
-use crate::state::rights::Rights;
+use crate::state::rights::{Right, Rights};
 
 signed! {
     tag = "SMRCLOUD-RIGHTS-V1";
@@ -13,7 +13,8 @@ signed! {
 
 impl Kind for NewRights {
     fn since(&self) -> Version {
-        Version::V0_2_0
+        let has_relay = self.rights.clients.iter().flatten().any(|(_, right)| *right == Right::Relay);
+        if has_relay { Version::V0_4_0 } else { Version::V0_2_0 }
     }
 
     fn is_obsolete(&self, state: &SystemState) -> bool {
@@ -38,7 +39,6 @@ mod tests {
     use super::*;
     use crate::common::{genesis, key};
     use crate::orders::tests::applies;
-    use crate::state::rights::Right;
 
     fn client(seed: u8) -> ClientId {
         ClientId(key(seed).public())

@@ -41,13 +41,16 @@ pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
     least.plus(clock.0.wrapping_mul(SLOTS_PER_MS).wrapping_sub(least.0) % CYCLE_SLOTS)
 }
 
-/// Makes the brake's orders of all lost histories obsolete, so that no faulty replica can repeat one. An
-/// administrator signs less than one per second, on average.
+/// Makes the brake's orders, the policies and the sign-ins of all lost histories obsolete, so that no faulty
+/// replica can repeat one. An administrator signs less than one order per second, on average.
 pub(crate) fn skip_lost_orders(system: &mut SystemState, clock: Timestamp) {
     if system.version >= Version::V0_4_0 {
         let last = u32::try_from(clock.0 / 1000).unwrap_or(0);
         system.timers.order = system.timers.order.max(last);
         system.adoption.revoke_up_to(last);
+        // The policy may have API keys that were revoked since. The administrator orders the current one.
+        system.web.set_policy(system.web.order.max(last), None);
+        system.web.begin_again(clock);
     }
 }
 

@@ -50,6 +50,7 @@ impl Replica {
         self.system.programs.note_checkpoint(slot);
         let was_switching = self.system.staging.switches_after().is_some();
         self.system.staging.note_checkpoint(slot, self.system.steady_time());
+        self.system.web.logins.expire(self.system.time);
         if was_switching {
             self.leave_cancelled_program();
         }

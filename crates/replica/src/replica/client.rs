@@ -180,7 +180,10 @@ impl Replica {
         if self.is_silent() || self.executes_again() || self.cases.holds_back(slot) {
             return;
         }
-        if self.local.group.model == FaultModel::Crash && self.config.certified_replies == 0 {
+        if self.local.group.model == FaultModel::Crash
+            && self.config.certified_replies == 0
+            && !block.wants_proof()
+        {
             // Under crash faults, a reply needs no signature, unless clients ask for it.
             self.blocks.prove(slot, BlockProof::Channel);
             self.reply(slot);
@@ -462,6 +465,7 @@ impl Replica {
         self.tick_blocks();
         self.tick_subscribers();
         self.tick_tuning();
+        self.tick_fetching();
         // Missing shares must not hold up the ordering for longer than a period.
         self.unsettled.clear();
         self.report_settled();

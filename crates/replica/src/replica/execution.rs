@@ -15,7 +15,7 @@ use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TR
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
 use super::confirming::{Admitted, Report};
-use super::idempotency::Lookup;
+use super::idempotency::Lookups;
 use super::program_end::has_commands;
 use super::pushes::take_pushes;
 use super::{Executing, Replica};
@@ -30,6 +30,8 @@ use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
 use crate::state::settling::{Settled, fault_text};
 use crate::state::staging::Cancellation;
 use crate::state::system::Applied;
+
+const RELAY_SESSIONS_MAX: u32 = 128;
 
 impl Replica {
     /// Admits decided slots in order. They wait while a snapshot is taken or a state is installed.
@@ -130,7 +132,7 @@ impl Replica {
             return;
         }
         let (time, seed) = (self.system.time, self.system.history);
-        let Commands { commands, deadlines, readers, over_limit, lookups } = commands;
+        let Commands { commands, deadlines, readers, over_limit, lookups, .. } = commands;
         if self.system.version >= Version::V0_3_0 {
             self.system.commands += commands.len() as u64;
         }
@@ -209,7 +211,7 @@ impl Replica {
         admitted: Admitted,
         batch: Digest,
         settled: Vec<Settled>,
-        lookups: Vec<Lookup>,
+        lookups: Lookups,
     ) {
         let Admitted { work, rules, members, stops } = admitted;
         let (history, time, version) = (work.seed, self.system.steady_time(), self.system.version);
@@ -254,15 +256,21 @@ impl Replica {
                 let fresh = fresh_id(self.system.place(), &self.system.history, index);
                 let opening = Opening { nonce: *nonce, window: *window, fresh };
                 let place = self.system.place();
-                let opened = self.system.sessions.open(client, opening, place, &self.config);
+                let mut config = self.config.clone();
+                if self.is_relay(client) {
+                    // All public gateways share one key.
+                    config.client_sessions_max =
+                        config.client_sessions_max.max(RELAY_SESSIONS_MAX.min(config.sessions_max / 2));
+                }
+                let opened = self.system.sessions.open(client, opening, place, &config);
                 let state = MemberState::Ended(opened.map_or_else(Outcome::Refused, Outcome::Opened));
                 members.push(Member { client, about: CommandId::opening(*nonce), state, ran: None });
             }
             Call::Commands { session, commands: asked, .. } => {
                 for command in asked {
                     let about = CommandId { session: *session, number: command.number };
-                    let state = self.judge(client, about, &command.bytes, None, commands);
-                    members.push(Member { client, about, state, ran: None });
+                    let state = self.judge_any((client, about), &command.bytes, None, commands);
+                    members.extend(state.map(|state| Member { client, about, state, ran: None }));
                 }
             }
             Call::TimedCommands { session, commands: asked, .. }
@@ -270,7 +278,8 @@ impl Replica {
             {
                 for timed @ TimedCommand { command, deadline_ms } in asked {
                     let about = CommandId { session: *session, number: command.number };
-                    if let Some(keyed) = timed.keyed()
+                    // A public gateway has no keys of its own, so such a command of it expires.
+                    if let Some(keyed) = timed.keyed().filter(|_| !self.is_relay(client))
                         && self.system.version >= Version::V0_3_0
                     {
                         let state = self.judge_keyed(client, about, keyed, commands);
@@ -278,8 +287,8 @@ impl Replica {
                         continue;
                     }
                     let deadline = self.system.sessions.deadline(*session, *deadline_ms);
-                    let state = self.judge(client, about, &command.bytes, Some(deadline), commands);
-                    members.push(Member { client, about, state, ran: None });
+                    let state = self.judge_any((client, about), &command.bytes, Some(deadline), commands);
+                    members.extend(state.map(|state| Member { client, about, state, ran: None }));
                 }
             }
             Call::Close { session } if self.system.version >= Version::V0_2_0 => {
@@ -287,6 +296,31 @@ impl Replica {
             }
             // Release 0.1.0 cannot read these calls, so they have no effect under its version.
             Call::Close { .. } | Call::TimedCommands { .. } => {}
+        }
+    }
+
+    fn judge_any(
+        &mut self,
+        key: Key,
+        bytes: &[u8],
+        deadline: Option<Timestamp>,
+        commands: &mut Commands,
+    ) -> Option<MemberState> {
+        match self.envelope_in(bytes) {
+            Some(sealed) => self.judge_envelope(key, &sealed, deadline, commands),
+            None => Some(self.judge(key.0, key.1, bytes, deadline, commands)),
+        }
+    }
+
+    pub(super) fn take_number(
+        &mut self,
+        client: ClientId,
+        CommandId { session, number }: CommandId,
+    ) -> Verdict {
+        let (place, sessions) = (self.system.place(), &mut self.system.sessions);
+        match self.system.rights.of(client) {
+            Some(_) => sessions.admit(client, session, number, place, &self.config),
+            None => sessions.admit_unlisted(client, session, number),
         }
     }
 
@@ -299,27 +333,29 @@ impl Replica {
         commands: &mut Commands,
     ) -> MemberState {
         let (place, right) = (self.system.place(), self.system.rights.of(client));
-        let (sessions, CommandId { session, number }) = (&mut self.system.sessions, about);
-        let verdict = match right {
-            Some(_) => sessions.admit(client, session, number, place, &self.config),
-            None => sessions.admit_unlisted(client, session, number),
-        };
-        match verdict {
+        match self.take_number(client, about) {
             Verdict::Refused(refusal) => MemberState::Ended(Outcome::Refused(refusal)),
             Verdict::Repeat => MemberState::Repeat,
             Verdict::Run if right.is_none() => MemberState::Unlisted,
             Verdict::Run if bytes.len() > self.config.command_bytes_max as usize => MemberState::TooLarge,
             Verdict::Run if deadline.is_some_and(|deadline| deadline <= place.now) => MemberState::Expired,
-            Verdict::Run => {
-                let command = HostCommand { caller: client, command: bytes.to_vec() };
-                let position = commands.push(command, deadline, right);
-                if right == Some(Right::All) && self.system.size.exceeds(&self.config) {
-                    commands.over_limit.insert(u32::try_from(position).expect("a batch has fewer commands"));
-                    return MemberState::RunningOverLimit(position);
-                }
-                MemberState::Running(position)
-            }
+            Verdict::Run => self.run(self.host_command(client, None, bytes), deadline, right, commands),
         }
+    }
+
+    pub(super) fn run(
+        &self,
+        command: HostCommand,
+        deadline: Option<Timestamp>,
+        right: Option<Right>,
+        commands: &mut Commands,
+    ) -> MemberState {
+        let position = commands.push(command, deadline, right);
+        if right == Some(Right::All) && self.system.size.exceeds(&self.config) {
+            commands.over_limit.insert(u32::try_from(position).expect("a batch has fewer commands"));
+            return MemberState::RunningOverLimit(position);
+        }
+        MemberState::Running(position)
     }
 
     /// Reacts to an ordered system command.
@@ -371,15 +407,17 @@ impl Replica {
             self.executing.remove(&slot).expect("a slot ends once");
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
+        self.subscribers.note_exposed(&late);
         let pushes = take_pushes(&mut late);
         let mut members = self.end_members(slot, version, members, outcomes, late, &stops);
-        let copies = self.end_keys(time, lookups, &mut members);
+        let mut copies = self.end_keys(time, lookups.keys, &mut members);
+        let questions = self.end_envelopes(time, lookups.envelopes, &mut members, &mut copies);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
             self.finishing.note_command(slot);
         }
         members.extend(pushes);
-        let block = Block::close(members).with(copies);
+        let block = Block::close(members, questions).with(copies);
         self.system.end_slot(slot, &batch, &block.root());
         self.witness_slot(slot, &history, &results);
         self.close_block(slot, block);
@@ -519,8 +557,8 @@ pub(super) struct Commands {
     deadlines: Deadlines,
     readers: BTreeSet<u32>,
     over_limit: BTreeSet<u32>,
-    /// The commands with keys that do not run.
-    pub(super) lookups: Vec<Lookup>,
+    pub(super) lookups: Lookups,
+    pub(super) sign_ins: usize,
 }
 
 impl Commands {
@@ -529,7 +567,7 @@ impl Commands {
         let position = self.commands.len();
         let key = u32::try_from(position).expect("a batch has fewer commands");
         self.deadlines.extend(deadline.map(|deadline| (key, deadline)));
-        self.readers.extend((right == Some(Right::Read)).then_some(key));
+        self.readers.extend((right != Some(Right::All)).then_some(key));
         self.commands.push(command);
         position
     }

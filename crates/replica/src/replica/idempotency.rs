@@ -6,6 +6,7 @@ use smr_wire::idempotency::{Acknowledgement, KeyHeader};
 use smr_wire::{Call, ClientId, Outcome, Refusal, Timestamp};
 
 use super::Replica;
+use super::envelopes::Unexecuted;
 use super::execution::Commands;
 use crate::parameters::config::IDLE_MS;
 use crate::parameters::version::Version;
@@ -13,7 +14,14 @@ use crate::replies::{Copies, Member, MemberState};
 use crate::state::idempotency::{Finding, Keyed, Resolution};
 use crate::state::sessions::{Verdict, bytes_of};
 
-/// A command with a key that does not run. It is answered when its slot ends.
+/// The commands of a slot that do not run, and get their outcomes when it ends.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Lookups {
+    pub(super) keys: Vec<Lookup>,
+    pub(super) envelopes: Vec<Unexecuted>,
+}
+
+/// A command with a key that does not run.
 #[derive(Clone, Debug)]
 pub(super) struct Lookup {
     keyed: Keyed,
@@ -32,7 +40,7 @@ impl Replica {
         (header, bytes): (KeyHeader, &[u8]),
         commands: &mut Commands,
     ) -> Option<MemberState> {
-        let (place, is_listed) = (self.system.place(), self.system.rights.of(client).is_some());
+        let is_listed = self.system.rights.of(client).is_some();
         if header == KeyHeader::acknowledging() && self.system.version >= Version::V0_4_0 {
             let state = self.judge(client, about, bytes, Some(Timestamp(0)), commands);
             if matches!(state, MemberState::Expired) {
@@ -42,9 +50,8 @@ impl Replica {
         }
         let keyed = Keyed::new(client, about, header.key, bytes);
         let finding = self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
-        let (sessions, CommandId { session, number }) = (&mut self.system.sessions, about);
         let verdict = if finding == Finding::Free || (finding == Finding::Full && !is_listed) {
-            let deadline = sessions.deadline(session, header.deadline_ms);
+            let deadline = self.system.sessions.deadline(about.session, header.deadline_ms);
             match self.judge(client, about, bytes, Some(deadline), commands) {
                 MemberState::Repeat => Verdict::Repeat,
                 runs @ (MemberState::Running(_) | MemberState::RunningOverLimit(_)) => {
@@ -53,21 +60,20 @@ impl Replica {
                 }
                 refused => return Some(refused),
             }
-        } else if is_listed {
-            sessions.admit(client, session, number, place, &self.config)
         } else {
-            sessions.admit_unlisted(client, session, number)
+            self.take_number(client, about)
         };
         if let Verdict::Refused(refusal) = verdict {
             return Some(MemberState::Ended(Outcome::Refused(refusal)));
         }
-        commands.lookups.push(Lookup { keyed, finding, is_resent: verdict == Verdict::Repeat });
+        commands.lookups.keys.push(Lookup { keyed, finding, is_resent: verdict == Verdict::Repeat });
         None
     }
 
     /// Whether a checkpoint follows the slot with these lookups. Only a checkpoint frees the room of keys.
-    pub(super) fn lacks_room_for_keys(&self, lookups: &[Lookup]) -> bool {
-        lookups.iter().any(|lookup| lookup.finding == Finding::Full)
+    pub(super) fn lacks_room_for_keys(&self, Lookups { keys, envelopes }: &Lookups) -> bool {
+        (keys.iter().any(|lookup| lookup.finding == Finding::Full)
+            || envelopes.iter().any(Unexecuted::lacks_room))
             && self.system.time.since(self.system.size.time()) >= IDLE_MS
     }
 

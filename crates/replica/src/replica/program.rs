@@ -302,7 +302,13 @@ mod tests {
     fn command(replica: &Replica) -> Work {
         let client = Request::sign(&key(50), replica.service, Call::Open { nonce: 1, window: 1 }).client;
         let key = (client, CommandId::opening(1));
-        Work::Command(Command { key, bytes: b"hang".to_vec(), deadline: None, is_reader: false })
+        Work::Command(Command {
+            key,
+            caller: key.0,
+            bytes: b"hang".to_vec(),
+            deadline: None,
+            is_reader: false,
+        })
     }
 
     /// Program 2 in the first slot of its release, 11.

@@ -14,6 +14,7 @@ use super::Replica;
 use crate::interface::effect::Effect;
 use crate::replies::waiting::ConnectionId;
 use crate::replies::{Member, MemberState};
+use crate::state::rights::Right;
 
 /// Most streams that are pushed to one client. It reads further ones.
 const STREAMS_MAX: usize = 64;
@@ -23,6 +24,8 @@ pub(super) struct Subscribers {
     all: BTreeMap<ConnectionId, Subscriber>,
     /// Blocks with events for a subscriber, until they have their proof.
     pub(super) unsent: BTreeSet<Slot>,
+    /// The streams that a public gateway may read, according to their last pushes.
+    exposed: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -37,15 +40,34 @@ impl Subscribers {
         self.all.remove(&connection);
     }
 
+    pub(super) fn note_exposed(&mut self, late: &[LateOutcome]) {
+        for late in late.iter().filter(|late| late.is_push()) {
+            let CommandOutcome::Answer(push) = &late.outcome else { continue };
+            let Some(stream) = Push::stream_of(push) else { continue };
+            if late.is_exposed_push() {
+                self.exposed.insert(stream);
+            } else {
+                self.exposed.remove(&stream);
+            }
+        }
+    }
+
+    fn is_exposed(&self, member: &Member) -> bool {
+        stream_of(member).is_some_and(|stream| self.exposed.contains(&stream))
+    }
+
     fn of<'a>(&'a self, member: &Member) -> impl Iterator<Item = (ConnectionId, ClientId)> + 'a {
-        let stream = match member.outcome() {
-            Outcome::Answer(push) if member.client == Push::CLIENT => Push::stream_of(push),
-            _ => None,
-        };
-        stream.into_iter().flat_map(|stream| {
+        stream_of(member).into_iter().flat_map(|stream| {
             let subscribed = self.all.iter().filter(move |(_, it)| it.streams.contains_key(&stream));
             subscribed.map(|(connection, it)| (*connection, it.client))
         })
+    }
+}
+
+fn stream_of(member: &Member) -> Option<String> {
+    match member.outcome() {
+        Outcome::Answer(push) if member.client == Push::CLIENT => Push::stream_of(push),
+        _ => None,
     }
 }
 
@@ -86,8 +108,11 @@ impl Replica {
         }
         let Some(block) = self.blocks.get(slot) else { return };
         for (index, member) in block.members().iter().enumerate() {
-            let allowed =
-                self.subscribers.of(member).filter(|(_, client)| self.system.rights.of(*client).is_some());
+            let may_read = |right| right != Right::Relay || self.subscribers.is_exposed(member);
+            let allowed = self
+                .subscribers
+                .of(member)
+                .filter(|(_, it)| self.system.rights.of(*it).is_some_and(may_read));
             let replies = allowed.filter_map(|(connection, _)| {
                 Some(Effect::Reply { connection, reply: block.reply(slot, index)? })
             });
@@ -105,7 +130,7 @@ impl Replica {
 
     /// Forgets subscriptions that were not renewed, and blocks that are gone. Called every `repeat_ms`.
     pub(super) fn tick_subscribers(&mut self) {
-        let Subscribers { all, unsent } = &mut self.subscribers;
+        let Subscribers { all, unsent, .. } = &mut self.subscribers;
         all.values_mut().for_each(|subscriber| subscriber.streams.retain(|_, until| *until > self.clock));
         all.retain(|_, subscriber| !subscriber.streams.is_empty());
         unsent.retain(|slot| !all.is_empty() && self.blocks.get(*slot).is_some());

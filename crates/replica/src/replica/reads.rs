@@ -192,7 +192,8 @@ impl Replica {
 
     fn read_at_rest(&mut self, round: &mut Round) {
         let allowed = self.take_allowed(round, ReadSource::AtRest);
-        let commands: Vec<HostCommand> = allowed.iter().flat_map(|read| commands_of(&read.entry)).collect();
+        let commands: Vec<HostCommand> =
+            allowed.iter().flat_map(|read| self.commands_of(&read.entry)).flatten().collect();
         if !commands.is_empty() {
             let requests = allowed.into_iter().map(|read| (read.connection, read.entry)).collect();
             self.effects.push(Effect::Read { slot: self.executed, requests, commands });
@@ -205,6 +206,8 @@ impl Replica {
         let bytes_max = self.config.command_bytes_max.min(READ_BYTES_MAX) as usize;
         let until = self.clock.max(self.system.time).plus_ms(ACTIVE_MS_MIN);
         let quarantines = &self.system.confirmation.quarantines;
+        let is_unpaused =
+            |it: HostCommand| quarantines.refusal(it.caller, it.split().1, self.system.time).is_none();
         let is_active = |session| match source {
             ReadSource::AtRest => self.system.sessions.is_active(*client, session, until, &self.config),
             // Any such read may be long, so none goes to the log for its session. Its client counts as idle.
@@ -213,10 +216,15 @@ impl Replica {
         self.system.rights.of(*client).is_some()
             && call.commands().next().is_some_and(|(session, _)| is_active(session))
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
-            && call
-                .contents()
-                .all(|command| quarantines.refusal(*client, command, self.system.time).is_none())
+            && (*source == ReadSource::Snapshot || !self.is_relay(*client))
+            && self.commands_of(entry).all(|command| command.is_some_and(is_unpaused))
             && self.has_only_new_keys(*client, call)
+    }
+
+    /// One for each command. A request that [is allowed](Self::is_allowed) has no `None`.
+    fn commands_of(&self, entry: &Entry) -> impl Iterator<Item = Option<HostCommand>> {
+        let requests = request_of(entry).into_iter();
+        requests.flat_map(|request| request.call.contents().map(|bytes| self.read_of(request.client, bytes)))
     }
 
     /// Handles the result of [`Effect::Read`]. The answers end at a command that cannot be answered at rest,
@@ -322,11 +330,4 @@ fn keys_of(entry: &Entry) -> Vec<Key> {
         CommandId::all(&request.call).into_iter().map(|id| (request.client, id)).collect()
     };
     request_of(entry).map_or_else(Vec::new, keys)
-}
-
-fn commands_of(entry: &Entry) -> impl Iterator<Item = HostCommand> {
-    request_of(entry).into_iter().flat_map(|request| {
-        let commands = request.call.contents();
-        commands.map(|command| HostCommand { caller: request.client, command: command.to_vec() })
-    })
 }

@@ -115,7 +115,7 @@ impl Replica {
         if self.supervises() {
             self.supervise(&mut admitted, true);
         }
-        self.begin_execution(admitted, digest, Vec::new(), Vec::new());
+        self.begin_execution(admitted, digest, Vec::new(), Default::default());
         assert!(self.system.confirmation.takes_checkpoint(true), "the last slot leaves none open");
         self.begin_checkpoint(slot);
     }

@@ -198,8 +198,8 @@ impl Confirmation {
             Work::Command(Command { key, deadline: Some(deadline), .. }) if *deadline <= now => {
                 Some((*key, EXPIRED.to_owned()))
             }
-            Work::Command(Command { key, bytes, .. }) => {
-                self.quarantines.refusal(key.0, bytes, now).map(|why| (*key, why))
+            Work::Command(command) => {
+                self.quarantines.refusal(command.caller, command.content(), now).map(|why| (command.key, why))
             }
             Work::Timers { .. } | Work::Release | Work::Reversal(_) => None,
         }

@@ -137,6 +137,18 @@ impl IdempotencyKeys {
         recorded.of(client) + self.admitted.of(client) + KEY_BYTES <= left
     }
 
+    /// Whether a visitor stays within `bytes_max`. All of them leave a quarter of the room to the clients.
+    pub(crate) fn has_room_within(&self, owner: ClientId, bytes_max: u64, config: &Config) -> bool {
+        let recorded = self.journal.usage();
+        recorded.of(owner) + self.admitted.of(owner) + KEY_BYTES <= bytes_max
+            && recorded.total() + self.admitted.total() <= config.idempotency_bytes_max / 4 * 3
+    }
+
+    /// Whether [`IdempotencyKeys::resolve`] would find a command that has not ended.
+    pub(crate) fn is_pending(&self, finding: Finding) -> bool {
+        matches!(finding, Finding::Attempt(of) if self.attempts[&of].until.is_none())
+    }
+
     /// Gives a [`Finding::Free`] key to a command that runs. `kept_ms` is that of its [`KeyHeader`].
     pub fn begin(&mut self, Keyed { name, about, command }: Keyed, kept_ms: u64, config: &Config) {
         let kept_ms = if kept_ms == 0 { config.idempotency_ms } else { kept_ms.min(KEPT_MS_MAX) };

@@ -37,6 +37,8 @@ pub enum Right {
     Read,
     /// All commands.
     All,
+    /// That of a public gateway: it passes [envelopes](smr_wire::web) on, and reads the exposed streams.
+    Relay,
 }
 
 /// The rights of all clients, with the number of the order for them. A later order has a higher number, so a
@@ -60,6 +62,10 @@ impl fmt::Display for Rights {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(clients) = &self.clients else { return f.write_str("all may do everything") };
         let count = |right| clients.values().filter(|may| **may == right).count();
-        write!(f, "{} may do everything, {} may only read", count(Right::All), count(Right::Read))
+        write!(f, "{} may do everything, {} may only read", count(Right::All), count(Right::Read))?;
+        match count(Right::Relay) {
+            0 => Ok(()),
+            relays => write!(f, ", {relays} may relay the calls of the web"),
+        }
     }
 }

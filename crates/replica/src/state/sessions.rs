@@ -11,7 +11,6 @@
 //! and a repeated command does not count as use.
 
 pub mod room;
-mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +23,10 @@ use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Timestamp};
 
 use self::room::Use;
-use self::shared::Shared;
 use crate::parameters::config::Config;
 use crate::parameters::version::Version;
 use crate::state::sections;
+use crate::state::shared::Shared;
 
 /// Identifies a command among those of all clients.
 pub type Key = (ClientId, CommandId);
@@ -36,7 +35,7 @@ pub type Key = (ClientId, CommandId);
 /// cheap: a session is copied only when it changes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Sessions {
-    sessions: BTreeMap<SessionId, Shared>,
+    sessions: BTreeMap<SessionId, Shared<Session>>,
     /// Active sessions, in the order in which they give way.
     by_use: BTreeSet<(Use, SessionId)>,
     /// Sessions that gave way, in the order in which they are deleted.
@@ -45,7 +44,7 @@ pub struct Sessions {
     by_client: BTreeMap<ClientId, Vec<(u64, SessionId)>>,
     /// Deleted sessions, with the slot of the deletion. Repeats that were admitted earlier need them until
     /// that slot has ended.
-    leaving: BTreeMap<SessionId, (Slot, Shared)>,
+    leaving: BTreeMap<SessionId, (Slot, Shared<Session>)>,
 }
 
 /// A client's session.
@@ -109,7 +108,7 @@ impl Sessions {
     }
 
     /// Sessions must be added in the order of their ids.
-    fn insert(&mut self, session: Shared) {
+    fn insert(&mut self, session: Shared<Session>) {
         self.order(session.last_use).insert((session.last_use, session.id));
         self.by_client.entry(session.client).or_default().push((session.nonce, session.id));
         self.sessions.insert(session.id, session);

@@ -21,6 +21,7 @@ use crate::state::sections::sections_of;
 use crate::state::sessions::Sessions;
 use crate::state::state_size::StateSize;
 use crate::state::system::SystemState;
+use crate::state::web::Logins;
 
 /// A snapshot, with the Merkle tree that proves each section.
 #[derive(Clone, Debug)]
@@ -64,6 +65,9 @@ impl Snapshot {
         sections.extend(system.sessions.sections());
         if system.version >= Version::V0_3_0 {
             sections.extend(system.idempotency.sections());
+        }
+        if system.version >= Version::V0_4_0 {
+            sections.extend(system.web.logins.sections());
         }
         sections.extend(application);
         Snapshot::of_sections(sections)
@@ -133,13 +137,16 @@ impl Snapshot {
         if let Ok(version) = Version::deserialize(&mut &bytes[..]) {
             version.followed()?;
         }
-        let system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
+        let mut system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
         let (sessions, others) = Sessions::read(others)?;
-        let (idempotency, application) = if system.version >= Version::V0_3_0 {
+        let (idempotency, mut application) = if system.version >= Version::V0_3_0 {
             IdempotencyKeys::read(others)?
         } else {
             (IdempotencyKeys::default(), others)
         };
+        if system.version >= Version::V0_4_0 {
+            (system.web.logins, application) = Logins::read(application)?;
+        }
         let size = StateSize::new(&system, state_bytes(application));
         Ok((SystemState { sessions, idempotency, size, ..system }, application.to_vec()))
     }

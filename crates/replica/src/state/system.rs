@@ -33,6 +33,7 @@ use crate::state::settling::{Report, Settled, Settling};
 use crate::state::staging::{StageVote, Staging};
 use crate::state::state_size::StateSize;
 use crate::state::timers::TimerControl;
+use crate::state::web::{KeyReport, Web};
 
 /// Equal on all correct replicas that have admitted the same slots. `stored` has the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -70,6 +71,7 @@ pub struct SystemState {
     pub timers: TimerControl,
     pub confirmation: Confirmation,
     pub staging: Staging,
+    pub web: Web,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -136,6 +138,8 @@ pub enum SystemCommand {
         order: u32,
         vote: StageVote,
     } = 24,
+    /// The author has fetched the keys of an OpenID provider.
+    ProviderKeys(KeyReport) = 25,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -172,6 +176,7 @@ impl SystemState {
             timers: TimerControl::default(),
             confirmation: Confirmation::default(),
             staging: Staging::default(),
+            web: Web::default(),
         }
     }
 
@@ -199,6 +204,7 @@ impl SystemState {
         self.time = to;
         self.timers.set_back_ms = self.timers.set_back_ms.saturating_add(by_ms);
         self.sessions.close_all(self.slot);
+        self.web.begin_again(to);
         self.confirmation.set_time_back(by_ms, to);
         true
     }
@@ -277,6 +283,10 @@ impl SystemState {
             }
             SystemCommand::Staged { order, vote } => {
                 self.staging.vote(author, order, vote);
+                return None;
+            }
+            SystemCommand::ProviderKeys(report) => {
+                self.web.report(*rules.group.keys.get(author.index())?, report, self.time, rules.group);
                 return None;
             }
             SystemCommand::Repair { last } => {

@@ -6,6 +6,7 @@
     reason = "the unit tests and the integration tests use a part of it each"
 )]
 
+pub mod provider;
 pub mod runtime;
 
 use std::sync::Arc;

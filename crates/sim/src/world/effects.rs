@@ -73,6 +73,8 @@ impl World {
                     self.core_answers(machine, Event::Dealt(answer.map(Box::new)));
                 }
             }
+            // The world has no providers.
+            Effect::FetchKeys { .. } => {}
             Effect::ChangeKeys(change) => {
                 let secrets = self.change_keys(machine, change);
                 self.core_answers(machine, Event::Secrets(secrets));

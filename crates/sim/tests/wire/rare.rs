@@ -18,10 +18,12 @@ use smr_replica::settling::waits::{Overdue, Reason};
 use smr_replica::settling::{Account, CommandRun, Entry, Finding, Report};
 use smr_replica::staging::{Process, StagePlan, StageVote};
 use smr_replica::system::SystemCommand;
+use smr_replica::web::{KeyReport, Policy};
 use smr_replica::{
     Adopt, AgreedSettings, CheckpointOrder, Configuration, Genesis, Interruption, Message, NewAdministrator,
-    NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration, Reversal, Right,
-    Rights, Scheduling, Stage, Statement, TimerOrder, Upgrade, Version, ZoneGrant, ZoneReadmission,
+    NewPolicy, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
+    Reversal, Right, Rights, Scheduling, Stage, Statement, TimerOrder, Upgrade, Version, ZoneGrant,
+    ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::{
@@ -149,6 +151,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Repair { last: slot },
         SystemCommand::Adopt { last: slot },
         SystemCommand::Staged { order: 1, vote: StageVote::Switched(service.0) },
+        SystemCommand::ProviderKeys(KeyReport { issuer: "id".into(), fetched: at, keys: [].into() }),
         SystemCommand::Resized { last: slot },
         SystemCommand::Renew { issued: at },
         SystemCommand::Rejoin(readmission),
@@ -171,6 +174,7 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
         Release::sign(key, service, 1, Begins::AtOnce, vec![service.0]).into(),
         NewSettings::sign(key, service, agreed).into(),
         NewRights::sign(key, service, rights).into(),
+        NewPolicy::sign(key, service, 1, Some(Policy::default())).into(),
         NewScheduling::sign(key, service, number, Scheduling::auto()).into(),
         NewAdministrator::sign(key, key, service, number).into(),
         CheckpointOrder::sign(key, service, Slot(8)).into(),

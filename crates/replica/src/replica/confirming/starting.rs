@@ -106,12 +106,14 @@ impl Replica {
         (rules.over_limit, rules.begins_release) = (BTreeSet::new(), false);
         let mut keys = BTreeSet::new();
         let running = members.extract_if(.., |member| member.state.position().is_some());
-        for ((member, HostCommand { command, .. }), position) in running.zip(work.commands.drain(..)).zip(0..)
+        for ((member, HostCommand { caller, command }), position) in
+            running.zip(work.commands.drain(..)).zip(0..)
         {
             let key = (member.client, member.about);
             keys.insert(key);
             confirmation.push(Work::Command(Command {
                 key,
+                caller,
                 bytes: command,
                 deadline: deadlines.get(&position).copied(),
                 is_reader: readers.contains(&position),
@@ -122,11 +124,11 @@ impl Replica {
 
     fn start(&self, task: &Work, Admitted { work, rules, members, .. }: &mut Admitted) {
         match task {
-            Work::Command(Command { key, bytes, deadline, is_reader }) => {
+            Work::Command(Command { key, caller, bytes, deadline, is_reader }) => {
                 let index = work.commands.len();
                 let position = u32::try_from(index).expect("a slot has fewer commands");
                 let is_over_limit = !is_reader && self.system.size.exceeds(&self.config);
-                work.commands.push(HostCommand { caller: key.0, command: bytes.clone() });
+                work.commands.push(HostCommand { caller: *caller, command: bytes.clone() });
                 work.rulings.deadlines.get_or_insert_default().extend(deadline.map(|time| (position, time)));
                 work.rulings.readers.extend(is_reader.then_some(position));
                 rules.over_limit.extend(is_over_limit.then_some(position));

@@ -16,7 +16,7 @@ use smr_consensus::Entry;
 use smr_crypto::Digest;
 use smr_wire::{Outcome, Slot};
 
-use super::{Read, Reading, Round, commands_of, keys_of};
+use super::{Read, Reading, Round, keys_of};
 use crate::interface::effect::{Effect, ReadSource};
 use crate::replica::Replica;
 use crate::replica::execution::outcome_of;
@@ -124,10 +124,15 @@ impl Replica {
         self.effects.push(Effect::ReadSnapshot { point, commands });
     }
 
+    fn keyed_commands(&self, entry: &Entry) -> Vec<(Key, HostCommand)> {
+        let all = keys_of(entry).into_iter().zip(self.commands_of(entry));
+        all.filter_map(|(key, command)| Some((key, command?))).collect()
+    }
+
     fn begin_reads(&mut self, entry: &Entry, commands: &mut Vec<(Key, HostCommand)>) {
         let (slot, clock) = (self.executed, self.clock);
-        for (key, command) in keys_of(entry).into_iter().zip(commands_of(entry)) {
-            if let Some(why) = self.read_quarantines().refusal(command.caller, &command.command, clock) {
+        for (key, command) in self.keyed_commands(entry) {
+            if let Some(why) = self.read_quarantines().refusal(command.caller, command.split().1, clock) {
                 self.answer_read(key, slot, Outcome::Fault(why));
             } else if let Some(running) = self.reading.snapshots.running.get_mut(&key) {
                 running.entry = Some(entry.clone());
@@ -181,9 +186,8 @@ impl Replica {
 
     fn condemn_read(&mut self, key: Key, entry: &Entry, mistake: Mistake) -> Outcome {
         let clock = self.clock;
-        if let Some((_, read)) = keys_of(entry).into_iter().zip(commands_of(entry)).find(|(it, _)| *it == key)
-        {
-            self.read_quarantines().strike(&Call::of(read.caller, &read.command), clock);
+        if let Some((_, read)) = self.keyed_commands(entry).into_iter().find(|(it, _)| *it == key) {
+            self.read_quarantines().strike(&Call::of(read.caller, read.split().1), clock);
         }
         Outcome::Fault(fault(mistake, &[]))
     }

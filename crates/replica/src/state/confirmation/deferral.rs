@@ -25,7 +25,9 @@ impl Deferral {
     pub(super) fn covers(&self, task: &Task) -> bool {
         task.deferrals <= DEFERRALS_MAX
             && match &task.work {
-                Work::Command(command) => task.attempts > 0 || self.verbs.contains(&*verb_of(&command.bytes)),
+                Work::Command(command) => {
+                    task.attempts > 0 || self.verbs.contains(&*verb_of(command.content()))
+                }
                 // Their verbs are unknown.
                 Work::Timers { .. } => true,
                 Work::Refused { .. } | Work::Release | Work::Reversal(_) => false,

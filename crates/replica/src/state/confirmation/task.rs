@@ -4,7 +4,8 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::Place;
 use smr_app::host::tentative::ParkedTimer;
 use smr_app::host::timers::TimerChange;
-use smr_wire::{Slot, Timestamp};
+use smr_wire::web::Visitor;
+use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::state::sessions::Key;
 
@@ -34,6 +35,8 @@ pub enum Work {
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Command {
     pub key: Key,
+    /// As the host gets them. The caller of an envelope is not its client.
+    pub caller: ClientId,
     pub bytes: Vec<u8>,
     pub deadline: Option<Timestamp>,
     /// Whether its client may only read.
@@ -66,6 +69,13 @@ pub struct Started {
     pub(super) tasks: Vec<Task>,
     pub changes: Vec<TimerChange>,
     pub stops: Vec<Stop>,
+}
+
+impl Command {
+    /// The bytes that the application receives.
+    pub(super) fn content(&self) -> &[u8] {
+        Visitor::split(self.caller, &self.bytes).1
+    }
 }
 
 impl Work {

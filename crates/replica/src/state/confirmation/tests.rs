@@ -35,6 +35,7 @@ impl Log {
             let key = (caller(command), CommandId { session: SessionId(1), number: RequestNumber(1) });
             self.state.push(Work::Command(Command {
                 key,
+                caller: key.0,
                 bytes: command.into(),
                 deadline: None,
                 is_reader: false,
@@ -310,7 +311,13 @@ fn no_deadline_and_no_quarantine_keeps_a_wrong_time() {
     log.now.0 += by_ms;
     (0..2).for_each(|_| log.fails("spin a"));
     let (key, deadline) = ((caller(b"b"), CommandId::opening(1)), Some(log.now.plus_ms(9000)));
-    log.state.push(Work::Command(Command { key, bytes: b"put b".into(), deadline, is_reader: false }));
+    log.state.push(Work::Command(Command {
+        key,
+        caller: key.0,
+        bytes: b"put b".into(),
+        deadline,
+        is_reader: false,
+    }));
     log.admit(&[]);
     log.state.urge(log.now);
     log.now.0 -= by_ms;

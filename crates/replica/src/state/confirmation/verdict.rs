@@ -137,7 +137,7 @@ impl Open {
             }
             (None, None) => {
                 let call = match self.started.works().next()? {
-                    Work::Command(command) => Some(Call::of(command.key.0, &command.bytes)),
+                    Work::Command(command) => Some(Call::of(command.caller, command.content())),
                     _ => None,
                 };
                 self.refuse(0, None, Some(mistake), fault(mistake, &[]));

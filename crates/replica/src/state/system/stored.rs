@@ -15,7 +15,7 @@ use crate::state::sessions::Sessions;
 use crate::state::settling::Settling;
 use crate::state::state_size::StateSize;
 
-/// Without sessions and keys; see [`Sessions::sections`] and [`IdempotencyKeys::sections`].
+/// Without sessions, keys and logins; see [`Sessions::sections`] and [`IdempotencyKeys::sections`].
 impl BorshSerialize for SystemState {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
         let SystemState { version, slot, time, history, results, ceremony, attempt, key, .. } = self;
@@ -32,7 +32,7 @@ impl BorshSerialize for SystemState {
             (&settling.waits, self.commands).serialize(writer)?;
         }
         if *version >= Version::V0_4_0 {
-            (&self.timers, &self.confirmation, &self.adoption, &self.staging).serialize(writer)?;
+            (&self.timers, &self.confirmation, &self.adoption, &self.staging, &self.web).serialize(writer)?;
         }
         Ok(())
     }
@@ -58,7 +58,7 @@ impl SystemState {
         if version >= Version::V0_3_0 {
             (settling.waits, commands) = read(bytes)?;
         }
-        let (timers, confirmation, adoption, staging) =
+        let (timers, confirmation, adoption, staging, web) =
             if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
@@ -88,6 +88,7 @@ impl SystemState {
             timers,
             confirmation,
             staging,
+            web,
         })
     }
 }
