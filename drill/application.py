@@ -85,7 +85,7 @@ def record(ctx: Context, verb: str, name: str) -> int:
     return position
 
 
-@app.command
+@app.command(allow=["teller"])
 def deposit(ctx: Context, name: str, account: str, amount: str, delay_ms: str) -> str:
     """Adds to a balance, and sets a timer unless the delay is 0."""
     position = record(ctx, "deposit", name)

@@ -18,6 +18,7 @@ def after_step(service: Service, random: Random) -> None:
     require(found == expected, f"protocol and replicas are {found}; the model has {expected}")
     _checkpoint_forms(service, status["replicas"])
     service.clients.repeat_writes(random)
+    service.clients.wait(service.visitors.lack_refusal)
     audit, timers = _audit(service)
     _events_arrive(service, audit)
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})

@@ -37,21 +37,24 @@ _LOG = logging.getLogger(__name__)
 
 
 class Clients:
-    def __init__(self, model: Model, urls: Sequence[str], seed: int) -> None:
+    def __init__(self, model: Model, urls: Sequence[str], teller: sdk.Client, seed: int) -> None:
         # Guards the model's history and readers, and the fields below.
         self.lock = threading.RLock()
         self.urls = urls
         self._model = model
         # A subscription outlasts each outage. The drill has its own deadlines.
         self._gateways = [sdk.Client(url, deadline=timedelta(days=1)) for url in urls]
+        self._teller = teller
+        # The gateways of each writer. Idempotency keys belong to one client or user.
+        self._writers = [*(self._gateways for _ in urls), [teller]]
         self._failure: Exception | None = None
         self._pause_s = 0.0
         # For each writer, the time at which its last acknowledged write began.
-        self._served_s = [0.0] * len(urls)
+        self._served_s = [0.0] * len(self._writers)
         self._repeated: set[str] = set()
         # Each writer holds its own while it has an open write.
-        self._writing = [threading.Lock() for _ in urls]
-        for writer in range(len(urls)):
+        self._writing = [threading.Lock() for _ in self._writers]
+        for writer in range(len(self._writers)):
             self.start(partial(self._write, writer, Random(f"{seed}/writer {writer}")))
         self.start(self._read_tails)
         self.start(self._subscribe)
@@ -98,7 +101,7 @@ class Clients:
         """Repeats the last acknowledged writes that a restore has lost. Each has to run again, once."""
         with self.lock:
             lost = [name for name in before.receipts if name not in self._model.history.writes]
-        for name in lost[-len(self._gateways) :]:
+        for name in lost[-len(self._writers) :]:
             self._repeat(before.writes[name])
 
     @contextmanager
@@ -145,7 +148,7 @@ class Clients:
         for number, delay_ms in enumerate(itertools.cycle(_DELAYS_MS)):
             write = Write(f"w{writer}-{number}", random.choice(_ACCOUNTS), random.randint(1, 999), delay_ms)
             began_s = time.monotonic()
-            gateways = itertools.islice(itertools.cycle(self._gateways), writer, None)
+            gateways = itertools.islice(itertools.cycle(self._writers[writer]), writer, None)
             with self._writing[writer]:
                 while not self._deposit(next(gateways), write):
                     time.sleep(_POLL_S)
@@ -189,7 +192,8 @@ class Clients:
 
     def _repeat(self, write: Write) -> None:
         self._repeated.add(write.name)
-        for gateway in self._gateways:
+        writer, _ = write.name.removeprefix("w").split("-")
+        for gateway in self._writers[int(writer)]:
             self._insist(f"the repeat of write {write.name}", partial(self._deposit, gateway, write))
 
     def _deposit(self, gateway: sdk.Client, write: Write) -> Receipt | None:
@@ -228,6 +232,9 @@ class Clients:
     ) -> Any:
         """Returns None if the call may be repeated."""
         try:
+            if gateway is self._teller:
+                named = dict(zip(Write._fields, words[1:], strict=True))
+                return json.loads(gateway.command(words[0], named, deadline=deadline, idempotency_key=key))
             return json.loads(gateway.call(*words, deadline=deadline, idempotency_key=key))
         except (sdk.NotRun, sdk.Unknown) as error:
             _LOG.info("%s: %s: %s", " ".join(words), error.code, error)

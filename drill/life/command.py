@@ -14,6 +14,7 @@ from .model.facts import Violation, require
 
 # Above the command's own timeouts, whose errors say more.
 _TIMEOUT_S = 400
+_DOMAIN = "apps.example.org"
 
 
 class Outcome(NamedTuple):
@@ -40,12 +41,17 @@ class Command:
 
     def use_own_offer(self) -> None:
         """Starts an offer on loopback. All later commands act there."""
-        server = self.start("serve", "--listen", "127.0.0.1:0", "--dir", "offer")
+        server = self.start("serve", "--listen", "127.0.0.1:0", "--dir", "offer", "--domain", _DOMAIN)
         login = [str(self._program), "login", server["url"]]
         subprocess.run(
             login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True
         )
         self._at, self._started = ("--at", server["url"]), []
+
+    def new_key(self, file: str) -> str:
+        """Returns its public half."""
+        made = subprocess.check_output([self._program, "key", file, "--json"], cwd=self._folder)
+        return str(json.loads(made)["public_key"])
 
     def stop_started(self) -> None:
         """Ends the commands of `start`. An offer continues."""

@@ -47,10 +47,12 @@ def _install(folder: Path, modules: tuple[str, ...]) -> None:
         (site / source.name).symlink_to(source)
 
 
-def describe(folder: Path, version: Version, protocol: str, *, is_offered: bool) -> None:
+def describe(folder: Path, version: Version, protocol: str, access: str, *, is_offered: bool) -> None:
     _install(folder, _MODULES + (_MODULES_FOR_TYPES if version.fields else ()))
     command = ["venv/bin/python", "application.py", *map(str, version)]
     describe_command(folder, command, protocol, is_offered=is_offered)
+    with (folder / DESCRIPTION).open("a") as description:
+        description.write(access)
 
 
 def describe_command(folder: Path, command: list[str], protocol: str, *, is_offered: bool = False) -> None:

@@ -11,9 +11,13 @@ from .command import Command
 from .model.facts import require
 from .model.service import Model
 from .project import DESCRIPTION, NAME
+from .visitors import Visitors
 
 # The flags of each. Only the first one knows for how long the service keeps idempotency keys.
 _GATEWAYS = (("--keys-for", "7d"), ())
+_KEY = "client.key"
+_ACCESS = '[access]\nclients = ["{}"]\n[web]\n'
+_OFFERED_ACCESS = '[web]\ngateways = ["{}"]\n'
 
 
 class Service:
@@ -26,16 +30,23 @@ class Service:
         self.kill_share: float | None = None
         self._took_s: dict[str, float] = {}
         project.create(folder)
+        # An offer lists the key of the owner by itself, and hands out none for a public gateway.
+        key, flags = command.new_key(_KEY), ("--key", _KEY)
+        self.as_client, as_relay = ((), flags) if command.is_offered else (flags, ())
+        self._access = (_OFFERED_ACCESS if command.is_offered else _ACCESS).format(key)
         self.apply()
-        self._addresses = ["127.0.0.1:0"] * len(_GATEWAYS)
+        self._gateways = [*((*own, *self.as_client) for own in _GATEWAYS), ("--public", *as_relay)]
+        self._addresses = ["127.0.0.1:0"] * len(self._gateways)
         self.start_gateways()
-        self.clients = Clients(model, [f"http://{address}" for address in self._addresses], seed)
+        *private, public = (f"http://{address}" for address in self._addresses)
+        self.visitors = Visitors(command, public)
+        self.clients = Clients(model, private, self.visitors.teller, seed)
 
     def start_gateways(self) -> None:
         """They keep their first addresses."""
         self._addresses = [
             self.command.start("gateway", NAME, "--listen", address, *flags)["listen"]
-            for address, flags in zip(self._addresses, _GATEWAYS, strict=True)
+            for address, flags in zip(self._addresses, self._gateways, strict=True)
         ]
 
     def note(self, text: str) -> None:
@@ -45,7 +56,9 @@ class Service:
     def apply(self, *flags: str) -> None:
         """Gives the service the version and the protocol of the model."""
         is_offered = self.command.is_offered
-        project.describe(self._folder, self.model.version, self.model.protocol, is_offered=is_offered)
+        project.describe(
+            self._folder, self.model.version, self.model.protocol, self._access, is_offered=is_offered
+        )
         self.administer("apply", DESCRIPTION, *flags, *(("--cores", "1") if is_offered else ()))
 
     def administer(self, *words: str) -> None:

@@ -19,7 +19,9 @@ def run(service: Service, random: Random) -> None:
     service.clients.wait_until_served()
     waiting = jobs.settle(service, planned, "its verb is paused")
     require(waiting == planned.count, f"{waiting} of {planned.count} paused timers wait")
-    call = service.command.attempt("call", NAME, "permit_jobs", planned.prefix, "--timeout", "180")
+    call = service.command.attempt(
+        "call", NAME, "permit_jobs", planned.prefix, "--timeout", "180", *service.as_client
+    )
     require("try_later" in call.output + call.errors, f"the call of a paused verb ended with {call}")
     service.command.run("resume", NAME, "permit_jobs")
     service.clients.call_once("permit_jobs", planned.prefix)

@@ -22,9 +22,9 @@ def run(service: Service, random: Random) -> None:
     service.note(f"dies at event {model.event.number}")
     received = [event for _ in range(ATTEMPTS + 1) for event in _work(service, fatal=model.event.number)]
     model.verify_set_aside(received, _aside(service))
-    service.command.run(*_CONSUMERS, "--redeliver", CONSUMER)
+    service.command.run(*_CONSUMERS, *service.as_client, "--redeliver", CONSUMER)
     model.verify_redelivered(_work(service, fatal=0), _aside(service))
-    service.command.run(*_CONSUMERS, "--forget", CONSUMER)
+    service.command.run(*_CONSUMERS, *service.as_client, "--forget", CONSUMER)
 
 
 def _work(service: Service, *, fatal: int) -> list[Event]:
@@ -37,6 +37,6 @@ def _work(service: Service, *, fatal: int) -> list[Event]:
 
 
 def _aside(service: Service) -> list[str]:
-    code, output, errors = service.command.attempt(*_CONSUMERS, "--aside", CONSUMER)
+    code, output, errors = service.command.attempt(*_CONSUMERS, *service.as_client, "--aside", CONSUMER)
     require(code == 0, f"`consumers --aside` exited with {code}: {errors}")
     return [json.loads(line)["event"]["key"] for line in output.splitlines()]
