@@ -57,6 +57,8 @@ class Case:
     is_keyed: bool = False
     # The receipt that the first request must return.
     receipt: str | None = None
+    # Only for a typed call.
+    token: str | None = None
 
 
 CASES = [
@@ -122,6 +124,16 @@ CASES = [
             ("a page that is not JSON", Answer(200, "<html>"), "unknown"),
         ]
     ),
+    *(
+        Case(name, answers, outcome, pauses_s, is_typed=True, token="a.B-c_9")
+        for name, answers, outcome, pauses_s in [
+            ("a limited call is repeated with the token", [failure(429, "busy"), RESULT], "ok", (0.02,)),
+            ("a limit beyond the deadline is reported", [failure(429, "busy", "60")], "busy", ()),
+            ("a wrong token is not repeated", [failure(401, "unauthorized", "0")], "unauthorized", ()),
+            ("a missing role is not repeated", [failure(403, "forbidden", "0")], "forbidden", ()),
+        ]
+    ),
+    Case("another client does not send that token", [RESULT], "ok", is_typed=True),
 ]
 
 # A client need not return receipts.
@@ -150,6 +162,7 @@ class Request:
     # Both are None if the body was not read.
     deadline_ms: int | None
     body: object
+    authorization: str | None
 
 
 class Gateway(HTTPServer):
@@ -185,7 +198,9 @@ class Exchange(BaseHTTPRequestHandler):
         else:
             deadline_ms = int(parse_qs(url.query).get("deadline_ms", ["0"])[0])
         key, receipt = self.headers["Idempotency-Key"], self.headers["Idempotency-Receipt"]
-        self.server.requests.append(Request(time.monotonic(), key, receipt, url.path, deadline_ms, body))
+        authorization = self.headers["Authorization"]
+        request = Request(time.monotonic(), key, receipt, url.path, deadline_ms, body, authorization)
+        self.server.requests.append(request)
         self.close_connection = True
         if answer.status:
             self.send_response_only(answer.status)
@@ -211,6 +226,9 @@ def mistake(case: Case, outcome: str, requests: list[Request]) -> str | None:
         return "the requests do not have one idempotency key"
     if requests and requests[0].receipt != case.receipt:
         return f"the client returned the receipt {requests[0].receipt}, not {case.receipt}"
+    authorization = case.token and f"Bearer {case.token}"
+    if any(request.authorization != authorization for request in requests):
+        return f"the Authorization of a request is not {authorization}"
     typed = ("/v1/commands/put", {"value": "x" * case.size})
     if case.is_typed and any((request.path, request.body) != typed for request in requests):
         return f"a request is not {typed}"
@@ -230,6 +248,7 @@ def call(caller: "subprocess.Popen[str]", port: int, case: Case) -> str:
     assert caller.stdin
     assert caller.stdout
     form = " typed" if case.is_typed else " keyed" if case.is_keyed else ""
+    form += f" {case.token}" if case.token else ""
     print(f"http://127.0.0.1:{port} {case.deadline_ms} {case.size}{form}", file=caller.stdin, flush=True)
     return caller.stdout.readline().strip() or sys.exit(f"the caller ended in the case: {case.name}")
 

@@ -29,7 +29,7 @@ ROUTES = {
     f"POST {STREAM}/consumers/mail/acknowledge": "acknowledge",
 }
 LASTING = {"no_stream": 404, "trimmed": 410, "diverged": 410, "forbidden": 403, "invalid": 400}
-LASTING |= {"not_found": 404}
+LASTING |= {"not_found": 404, "unauthorized": 401}
 
 # A status and a body. With the status 0, the gateway closes the connection without an answer.
 Answer = tuple[int, str]
@@ -112,6 +112,9 @@ class Gateway(ThreadingHTTPServer):
         self.requests: dict[str, list[Any]] = {route: [] for route in [*self.answers, "close"]}
         self.changed = Condition()
         self.feeds: SimpleQueue[Feed] = SimpleQueue()
+        # A request with another one gets 401.
+        self.authorization: str | None = None
+        self.further_headers: dict[str, str] = {}
 
     def note(self, route: str, body: object) -> Answer:
         with self.changed:
@@ -167,6 +170,8 @@ class Exchange(BaseHTTPRequestHandler):
 
     def route(self, body: object) -> Answer:
         self.close_connection = True
+        if self.headers["Authorization"] != self.server.authorization:
+            return failure(401, "unauthorized")
         route = ROUTES.get(f"{self.command} {urlsplit(self.path).path}")
         return self.server.note(route, body) if route else failure(404, "not_found")
 
@@ -174,7 +179,7 @@ class Exchange(BaseHTTPRequestHandler):
         status, body = answer
         with suppress(ConnectionError):
             if status:
-                self.begin(status, {"Content-Length": str(len(body))})
+                self.begin(status, {"Content-Length": str(len(body)), **self.server.further_headers})
                 self.wfile.write(body.encode())
 
     def begin(self, status: int, headers: dict[str, str]) -> None:
@@ -284,6 +289,20 @@ def a_subscription_gives_up_at_its_deadline(gateway: Gateway, follower: Follower
         closed.bind(("127.0.0.1", 0))
         follower.send(f"subscribe http://127.0.0.1:{closed.getsockname()[1]} 200 - 1")
         follower.prints("failed unreachable", "failed unknown")
+
+
+def a_subscription_sends_its_token_and_honours_limits(gateway: Gateway, follower: Follower) -> None:
+    gateway.authorization, gateway.further_headers = "Bearer a.B-c_9", {"Retry-After": "1"}
+    gateway.answers["read"] = [failure(429, "busy"), OK, failure(429, "busy")]
+    began_s = time.monotonic()
+    follower.send(f"subscribe {gateway.url} 60000 - 2 a.B-c_9")
+    feed = gateway.open(0, "newest")
+    assert time.monotonic() - began_s > 0.998, "the pause is shorter than Retry-After"
+    gateway.further_headers = {"Retry-After": "3600"}
+    feed.finish(event(1))
+    follower.shows(1)
+    follower.prints("failed busy")
+    expect("the number of requests", len(gateway.requests["read"]), 3)
 
 
 def a_worker_waits_for_the_lease_and_acknowledges_in_order(gateway: Gateway, follower: Follower) -> None:
@@ -449,6 +468,7 @@ CASES: list[list[Case]] = [
         a_failed_acknowledgement_leads_to_the_cursor_of_the_service,
         a_lasting_failure_ends_a_worker,
         a_worker_stops_while_it_waits_for_the_lease,
+        a_subscription_sends_its_token_and_honours_limits,
     ],
     [a_renewal_in_doubt_leads_to_the_cursor_of_the_service],
 ]

@@ -24,6 +24,8 @@ const (
 	atomicProtocolVersion = 2
 	// typedProtocolVersion has parameters, results, private commands, migrations and streams.
 	typedProtocolVersion = 3
+	// webProtocolVersion has commands and streams that allow visitors.
+	webProtocolVersion = 4
 )
 
 // Application is a set of commands and containers. Declare all of them before [Application.Run], in the same
@@ -170,6 +172,10 @@ func addTypedContainer[V any](a *Application, declared *pb.Container, codec code
 	a.declaration.Containers = append(a.declaration.Containers, declared)
 	a.samplers = append(a.samplers, newSampler(declared, codec))
 	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
+}
+
+func (a *Application) needVersion(version uint32) {
+	a.declaration.Version = max(a.declaration.Version, version)
 }
 
 func (a *Application) requireNotStarted() {

@@ -29,7 +29,7 @@ func Handle[A, R any](app *Application, usage string, handler func(ctx *Context,
 		panic(fmt.Sprintf("smrcloud: cannot declare the command %q: %v", usage, err))
 	}
 	if len(declared.Parameters) > 0 || declared.ResultSchema != "" {
-		app.declaration.Version = typedProtocolVersion
+		app.needVersion(typedProtocolVersion)
 	}
 	app.declaration.Commands = append(app.declaration.Commands, declared)
 	app.handlers = append(app.handlers, func(ctx *Context, start *pb.Start) (*pb.Step, error) {
@@ -87,7 +87,13 @@ func (c *Command) FreesSpace() *Command {
 // Private keeps the command for timers and other commands. For clients, it does not exist.
 func (c *Command) Private() *Command {
 	c.editable().IsPrivate = true
-	c.app.declaration.Version = typedProtocolVersion
+	c.app.needVersion(typedProtocolVersion)
+	return c
+}
+
+// Allow opens the command to visitors from the web, which cannot reach it otherwise.
+func (c *Command) Allow(visitors Visitors) *Command {
+	c.declared.Allow = c.app.declareAllow(fmt.Sprintf("the command %q", c.declared.Usage), visitors)
 	return c
 }
 

@@ -33,7 +33,7 @@ func (c *Context) Decided() time.Time {
 	return time.UnixMilli(int64(c.start().DecidedMs)).UTC()
 }
 
-// Caller returns the public key of the client.
+// Caller returns the public key of the client, or the id of a visitor from the web.
 func (c *Context) Caller() [32]byte {
 	return [32]byte(c.start().Caller)
 }

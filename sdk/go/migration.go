@@ -115,7 +115,7 @@ func (d direction[From, To]) convertEntry(ctx *Context, entry *pb.Entry) ([]byte
 
 func (a *Application) addMigration(migration *pb.Migration, converter converter) {
 	a.requireNotStarted()
-	a.declaration.Version = typedProtocolVersion
+	a.needVersion(typedProtocolVersion)
 	a.declaration.Migrations = append(a.declaration.Migrations, migration)
 	a.converters = append(a.converters, converter)
 }

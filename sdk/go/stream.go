@@ -1,9 +1,15 @@
 package smrcloud
 
-import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
 
 // Stream is a sequence of events. Commands append to it, and clients subscribe to it or consume it.
 type Stream[V any] struct {
+	app       *Application
 	container container
 	codec     codec[V]
 }
@@ -19,8 +25,22 @@ func NewStream[V any](app *Application, name string, options StreamOptions) *Str
 	codec := newJSONCodec[V](name)
 	codec.allowsNull, codec.isOfEvents = true, true
 	container := addTypedContainer(app, declared, codec)
-	app.declaration.Version = typedProtocolVersion
-	return &Stream[V]{container, codec}
+	app.needVersion(typedProtocolVersion)
+	return &Stream[V]{app, container, codec}
+}
+
+// Allow lets visitors from the web subscribe, and makes the stream readable. Their generated clients need the
+// schema of V, so it panics as [Handle] does if there is none.
+func (s *Stream[V]) Allow(visitors Visitors) *Stream[V] {
+	place := fmt.Sprintf("the stream %q", s.container.name)
+	declared := s.app.declaration.Containers[s.container.index].Stream
+	declared.Allow = s.app.declareAllow(place, visitors)
+	schema, err := s.app.schemas.Of(reflect.TypeFor[V]())
+	if err != nil {
+		panic(fmt.Sprintf("smrcloud: cannot describe the events of %s: %v", place, err))
+	}
+	declared.EventSchema = &schema
+	return s
 }
 
 // Append adds an event of at most 256 KiB. It takes effect with the writes of the command, or not at all.

@@ -33,6 +33,8 @@ type Client struct {
 	base      *url.URL
 	transport *http.Transport
 	receipts  *receipts
+	// token is a pointer, so that a printed client shows only an address.
+	token *string
 }
 
 // New returns a client of the gateway at a URL such as "http://127.0.0.1:8080". It does not connect yet.
@@ -116,7 +118,7 @@ func (c *Client) attempt(ctx context.Context, key key, call call) (*Reply, *Erro
 		return nil, &Error{Code: TooLarge, Err: err}, 0
 	}
 	c.receipts.returnIn(post.Header)
-	response, err := c.transport.RoundTrip(post)
+	response, err := c.roundTrip(post)
 	switch {
 	case err == nil:
 		defer response.Body.Close()

@@ -24,16 +24,17 @@ type Code string
 
 // After Fault the command ran, and after Unknown it may have. The other requests ran no command.
 const (
-	Invalid     Code = "invalid"     // The request is malformed, or has a wrong argument.
-	Forbidden   Code = "forbidden"   // The client may not give this command.
-	NotFound    Code = "not_found"   // The URL of the gateway has a wrong path, or the verb is unknown.
-	TooLarge    Code = "too_large"   // The command exceeds the limit of the service.
-	KeyReused   Code = "key_reused"  // The idempotency key belongs to another command.
-	Busy        Code = "busy"        // The gateway had no room, or did not reach the service.
-	Expired     Code = "expired"     // The call ended before the command ran.
-	Unreachable Code = "unreachable" // The client could not connect to the gateway.
-	Fault       Code = "fault"       // The application failed at the command. Its earlier writes stay.
-	Unknown     Code = "unknown"     // The outcome was lost, or came too late.
+	Invalid      Code = "invalid"      // The request is malformed, or has a wrong argument.
+	Unauthorized Code = "unauthorized" // The request needs a token, or its token is not valid.
+	Forbidden    Code = "forbidden"    // The client may not give this command.
+	NotFound     Code = "not_found"    // The URL of the gateway has a wrong path, or the verb is unknown.
+	TooLarge     Code = "too_large"    // The command exceeds the limit of the service.
+	KeyReused    Code = "key_reused"   // The idempotency key belongs to another command.
+	Busy         Code = "busy"         // The gateway had no room, or did not reach the service.
+	Expired      Code = "expired"      // The call ended before the command ran.
+	Unreachable  Code = "unreachable"  // The client could not connect to the gateway.
+	Fault        Code = "fault"        // The application failed at the command. Its earlier writes stay.
+	Unknown      Code = "unknown"      // The outcome was lost, or came too late.
 )
 
 // Codes of subscriptions and consumers.
@@ -47,7 +48,7 @@ func (c Code) Error() string { return string(c) }
 
 // isLasting reports whether a repeat of a request about a stream would fail again.
 func (c Code) isLasting() bool {
-	return slices.Contains([]Code{NoStream, Trimmed, Diverged, Forbidden, Invalid, NotFound}, c)
+	return slices.Contains([]Code{NoStream, Trimmed, Diverged, Unauthorized, Forbidden, Invalid, NotFound}, c)
 }
 
 // Refusal is the reason in a reply that begins with "error: ".

@@ -94,7 +94,7 @@ func (c *Client) exchange(
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	response, err := c.transport.RoundTrip(request)
+	response, err := c.roundTrip(request)
 	switch {
 	case err != nil && connected.Load():
 		return nil, broken(err), 0

@@ -222,6 +222,7 @@ func (s *Service) exchange(line string) Outcome {
 // report is a line of `smrcloud try --json`.
 type report struct {
 	Outcome
+	Caller                 string
 	Beside, Woken          []Outcome
 	Parked                 []Parked
 	Events                 []struct{ Stream, JSON string }

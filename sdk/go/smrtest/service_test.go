@@ -48,6 +48,26 @@ func TestCommandsComeFromTheChosenClient(t *testing.T) {
 	}
 }
 
+func TestCommandsComeFromAUserOrAnAnonymousVisitor(t *testing.T) {
+	service := smrtest.Start(t, stub, "users")
+	expect := func(verb, want string) {
+		t.Helper()
+		if got := service.Call(verb); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", verb, got, want)
+		}
+	}
+	claims := map[string]any{"email": "ann@example.org"}
+	ann := service.AsUser(smrtest.User{Name: "Ann Lee", Roles: []string{"clerk"}, Claims: claims})
+	expect("staff", "[clerk] ann@example.org")
+	expect("id", fmt.Sprintf("%x", ann))
+	service.AsUser(smrtest.User{Name: "bob"})
+	expect("staff", "no role")
+	if service.AsAnonymous(0) == service.AsAnonymous(1) {
+		t.Error("two visitors are one caller")
+	}
+	expect("member", "signed in")
+}
+
 func TestRawBytesReachTheFallback(t *testing.T) {
 	if got := smrtest.Start(t, stub).SendRaw([]byte("\x00\na")); got.Reply != "a\n\x00" {
 		t.Errorf("got %+v", got)

@@ -10,8 +10,9 @@ from smrcloud.client import CallError, Client, Unknown
 client_of = cache(Client)
 
 
-def call(url: str, deadline_ms: str, size: str, form: str = "words") -> str:
-    client, value, deadline = client_of(url), "x" * int(size), timedelta(milliseconds=int(deadline_ms))
+def call(url: str, deadline_ms: str, size: str, form: str = "words", token: str | None = None) -> str:
+    client = client_of(url, token=token)
+    value, deadline = "x" * int(size), timedelta(milliseconds=int(deadline_ms))
     try:
         if form == "typed":
             return client.command("put", {"value": value}, result=str, deadline=deadline)

@@ -22,8 +22,8 @@ def show(event: Event[Any] | Gap) -> None:
     print(event.number, event.cursor, event.key, event.time_ms, value, flush=True)
 
 
-def subscribe(url: str, deadline_ms: str, start: str, count: str) -> None:
-    client = Client(url, deadline=timedelta(milliseconds=int(deadline_ms)))
+def subscribe(url: str, deadline_ms: str, start: str, count: str, token: str | None = None) -> None:
+    client = Client(url, deadline=timedelta(milliseconds=int(deadline_ms)), token=token)
     with client.subscribe("events") if start == "-" else client.subscribe("events", start=start) as events:
         for event in islice(events, int(count)):
             show(event)

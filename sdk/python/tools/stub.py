@@ -312,10 +312,14 @@ def with_numbers() -> Application:
 def chosen(arguments: list[str]) -> Application:
     match arguments[:1]:
         case ["typed"]:
-            # The other variants must not import pydantic, which this one does.
+            # The variants without types must not import pydantic.
             import typed_stub
 
             return typed_stub.app
+        case ["users"]:
+            import users_stub
+
+            return users_stub.app
         case ["releases"]:
             return releases_stub.version(arguments[-1])
         case ["sequence"]:

@@ -11,14 +11,16 @@ import {
   type Migration,
 } from "./generated/smrcloud/v1/application.js";
 import type { AnyHandler, AnyResult, Arguments, Handler, Handlers, Memory } from "./handler.js";
+import { jsonSchemaOf } from "./json-schema.js";
 import type { JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
 import { type Conversion, conversionJob, type JsonConversion } from "./migration.js";
 import { RULES } from "./rules.js";
-import type { Schema } from "./schema.js";
+import { isDescribed, type Schema } from "./schema.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
 import { keepUnknownInClones } from "./unknown-fields.js";
+import { type Allow, declareAllow } from "./user.js";
 import { type Owner, Values } from "./values.js";
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
@@ -61,7 +63,7 @@ export class Application {
   stream<Value>(name: string, options: StreamOptions<Value> = {}): Stream<Value> {
     const { readable = false, untilAcknowledged = false, bytesMax: most } = options;
     const bytesMax = most === undefined ? undefined : BigInt(checkInteger("bytesMax", most));
-    const stream = { readable, untilAcknowledged, bytesMax };
+    const stream = { readable, untilAcknowledged, bytesMax, ...this.#expose(name, options) };
     const { index, codec } = this.#declareJson("stream", { name, kind: Kind.STREAM, stream }, options);
     return new Stream(index, codec);
   }
@@ -176,11 +178,25 @@ export class Application {
 
   /** A host that would ignore a part of the declaration refuses this version. */
   #lowestVersion(): number {
+    if (this.#commands.some(({ allow }) => allow) || this.#containers.some(({ stream }) => stream?.allow))
+      return 4;
     const isTyped = (each: Command) =>
       each.parameters.length > 0 || each.resultSchema !== "" || each.isPrivate;
     const hasStreams = this.#containers.some(({ kind }) => kind === Kind.STREAM);
     if (this.#commands.some(isTyped) || hasStreams || this.#migrations.length > 0) return 3;
     return this.#isAtomic ? 2 : 1;
+  }
+
+  #expose(stream: string, options: StreamOptions<unknown>) {
+    try {
+      const [allow, { schema }] = [declareAllow(options.allow), options];
+      if (!allow || !schema || !isDescribed(schema)) return { allow };
+      // An event is stored as it was appended, so it is an input of its schema.
+      const event = this.#components.add(jsonSchemaOf(schema, "input", options), `${stream}Event`, "Event");
+      return { allow, eventSchema: JSON.stringify(event) };
+    } catch (cause) {
+      throw new TypeError(`stream "${stream}": ${(cause as Error).message}`, { cause });
+    }
   }
 
   #declareJson<Value>(
@@ -245,6 +261,8 @@ export interface StreamOptions<Value> extends JsonOptions {
   schema?: Schema<unknown, Value>;
   /** Whether clients may subscribe to the stream, and consume it. */
   readable?: boolean;
+  /** The visitors from the web that may subscribe. It makes the stream readable. */
+  allow?: Allow;
   /** An event stays until there is a consumer, and all consumers have acknowledged it. */
   untilAcknowledged?: boolean;
   /** Beyond it, the oldest events are dropped. The default is 16 MiB. */

@@ -3,7 +3,6 @@
 
 import { randomUUID } from "node:crypto";
 import http from "node:http";
-import https from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
@@ -11,6 +10,7 @@ import { setTimeout } from "node:timers/promises";
 import { parse, stringify } from "lossless-json";
 
 import { checkInteger, checkText } from "./encoding.js";
+import { Endpoint, neverConnected, readRetryAfterMs } from "./endpoint.js";
 
 export const DEFAULT_DEADLINE_MS = 30_000;
 /** How long after the deadline the gateway may take to say whether the command ran. */
@@ -26,14 +26,13 @@ const MIN_ATTEMPT_MS = 100;
 const RECEIPT = "idempotency-receipt";
 
 export class Client {
-  readonly #url: URL;
+  readonly #gateway: Endpoint;
   /** Of answers under keys that this client has made up. Each request returns the latest one. */
   readonly #receipts: string[] = [];
 
   /** @param gateway Such as `http://127.0.0.1:8080`. */
-  constructor(gateway: string) {
-    if (!/^https?:\/\//.test(gateway)) throw new TypeError(`${gateway} must begin with http:// or https://`);
-    this.#url = new URL(gateway.endsWith("/") ? gateway : `${gateway}/`);
+  constructor(gateway: string, { token }: ClientOptions = {}) {
+    this.#gateway = Endpoint.of(gateway, token);
   }
 
   /**
@@ -51,8 +50,8 @@ export class Client {
     });
   }
 
-  protected streamUrl(stream: string): URL {
-    return new URL(`v1/streams/${encodeURIComponent(checkText(stream))}`, this.#url);
+  protected streamAt(stream: string): Endpoint {
+    return this.#gateway.at(`v1/streams/${encodeURIComponent(checkText(stream))}`);
   }
 
   protected async repeat<Value>(options: CallOptions, exchange: Exchange<Value>): Promise<Value> {
@@ -85,7 +84,7 @@ export class Client {
       return { outcome: new CallError(message, { code: "too_large", idempotencyKey }) };
     }
     try {
-      const response = await this.#post(new URL(path, this.#url), bytes, deadlineMs, idempotencyKey);
+      const response = await this.#post(path, bytes, deadlineMs, idempotencyKey);
       const answer = await text(response);
       const receipt = response.headers[RECEIPT]?.toString();
       if (response.statusCode === 200) return { outcome: exchange.read(answer), receipt };
@@ -98,23 +97,35 @@ export class Client {
     } catch (cause) {
       const code = neverConnected(cause) ? "unreachable" : "unknown";
       const verdict = code === "unknown" ? "may have run" : "was not sent";
-      const message = `no valid answer from the gateway at ${this.#url.origin}; the command ${verdict}`;
+      const message = `no valid answer from the gateway at ${this.#gateway.url.origin}; the command ${verdict}`;
       return { outcome: new CallError(message, { code, idempotencyKey, cause }) };
     }
   }
 
-  #post(url: URL, body: Buffer, deadlineMs: number, idempotencyKey: string): Promise<http.IncomingMessage> {
-    const { request } = this.#url.protocol === "https:" ? https : http;
+  #post(
+    path: string,
+    body: Buffer,
+    deadlineMs: number,
+    idempotencyKey: string,
+  ): Promise<http.IncomingMessage> {
     const headers = { "Content-Type": "application/json", "Idempotency-Key": idempotencyKey };
     const signal = AbortSignal.timeout(deadlineMs + VERDICT_MS);
     return new Promise((resolve, reject) => {
-      const post = request(url, { method: "POST", headers, signal }, resolve);
+      const post = this.#gateway.at(path).request({ method: "POST", headers, signal });
       const receipt = this.#receipts.pop();
       if (receipt) post.setHeader(RECEIPT, receipt);
       post.on("socket", (socket) => post.once("close", ignoreWriteErrors(socket)));
-      post.on("error", reject).end(body);
+      post.once("response", resolve).on("error", reject).end(body);
     });
   }
+}
+
+export interface ClientOptions {
+  /**
+   * A user's access token or an API key for a public gateway, which serves `command` and `subscribe`. It needs
+   * https unless the gateway is on this machine.
+   */
+  token?: string | undefined;
 }
 
 export type Command = readonly string[] | Uint8Array;
@@ -160,6 +171,7 @@ export class CallError extends Error {
 
 const NOT_RUN = [
   "invalid",
+  "unauthorized",
   "forbidden",
   "not_found",
   "too_large",
@@ -196,11 +208,6 @@ function readReply(fields: Record<string, unknown>, asked: { proof: boolean }): 
   };
 }
 
-function readRetryAfterMs({ headers }: http.IncomingMessage): number {
-  const seconds = headers["retry-after"] ?? "";
-  return /^\d+$/.test(seconds) ? 1000 * Number(seconds) : 0;
-}
-
 /**
  * A gateway may answer and close before a body ends. After a failed write, Node would drop that answer, or
  * end the process with an unhandled error. The next read reports the closed connection instead.
@@ -211,10 +218,4 @@ function ignoreWriteErrors(socket: Socket): () => void {
   socket._write = (chunk, encoding, done) => write(chunk, encoding, () => done());
   if (writev) socket._writev = (chunks, done) => writev(chunks, () => done());
   return () => ["_write", "_writev"].forEach((name) => Reflect.deleteProperty(socket, name));
-}
-
-export function neverConnected(error: unknown): boolean {
-  if (error instanceof AggregateError) return error.errors.every(neverConnected);
-  const { syscall } = error as NodeJS.ErrnoException;
-  return syscall === "connect" || syscall === "getaddrinfo";
 }

@@ -17,6 +17,7 @@ import {
   type JsonSchema,
   mismatchOf,
 } from "./schema.js";
+import { type Allow, declareAllow } from "./user.js";
 
 export interface CommandOptions {
   /** Clients that may only read may give this command. It fails if it writes or starts another one. */
@@ -25,6 +26,8 @@ export interface CommandOptions {
   freesSpace?: boolean;
   /** Only timers and other commands may give this command. */
   private?: boolean;
+  /** The visitors from the web that may give this command. Without it, the web cannot reach it. */
+  allow?: Allow;
   /** For `help` and the OpenAPI document. Its first line is a summary. */
   description?: string;
 }
@@ -57,6 +60,7 @@ export function declareCommand(usage: string, options: Options, components: Comp
       readsOnly: options.readsOnly ?? false,
       freesSpace: options.freesSpace ?? false,
       isPrivate: options.private ?? false,
+      allow: declareAllow(options.allow),
       description: checkText(options.description ?? ""),
     };
   } catch (cause) {

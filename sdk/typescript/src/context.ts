@@ -1,8 +1,10 @@
 import { checkText, copyBytes, encodeDuration, encodeLimit } from "./encoding.js";
+import { Refusal } from "./errors.js";
 import type { Start } from "./generated/smrcloud/v1/application.js";
 import { readValue, writeValue } from "./json.js";
 import { Random } from "./random.js";
 import type { Run } from "./run.js";
+import { SIGN_IN_FIRST, type User } from "./user.js";
 
 /** Time, chance and caller of one command, equal on every replica. Valid until the handler ends. */
 export class Context {
@@ -35,9 +37,23 @@ export class Context {
     return Number(this.#start.decidedMs);
   }
 
-  /** The public key of the client, 32 bytes. */
+  /** The public key of the client, or the id of a visitor from the web. 32 bytes. */
   get caller(): Uint8Array {
     return copyBytes(this.#start.caller);
+  }
+
+  /** Undefined for an anonymous visitor, a timer, and a client with a key of its own. */
+  get user(): User | undefined {
+    if (!this.#start.user) return undefined;
+    const { id, roles, claims } = this.#start.user;
+    return { id: copyBytes(id), roles: [...roles], claims: readValue(claims) as User["claims"] };
+  }
+
+  /** The user. Throws a `Refusal` without one. */
+  requireUser(): User {
+    const { user } = this;
+    if (!user) throw new Refusal(SIGN_IN_FIRST);
+    return user;
   }
 
   get random(): Random {

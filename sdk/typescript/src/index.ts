@@ -19,3 +19,4 @@ export { ExactNumber } from "./number.js";
 export type { Random } from "./random.js";
 export type { DescribedSchema, Schema } from "./schema.js";
 export type { Range, Table } from "./table.js";
+export type { Allow, User } from "./user.js";

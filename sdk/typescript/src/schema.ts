@@ -56,6 +56,10 @@ export function checkParsed<Output>(schema: Schema<unknown, Output>, value: unkn
   throw errorOf(verdict.issues, (path, message) => fail(path, message + advice));
 }
 
+export function isDescribed(schema: Schema): schema is DescribedSchema {
+  return "jsonSchema" in schema["~standard"];
+}
+
 /** For `check`, where a mismatch is the application's mistake. */
 export function mismatchOf(what: string): (path: string, message: string) => TypeError {
   return (path, message) =>

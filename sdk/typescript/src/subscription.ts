@@ -1,17 +1,16 @@
 // The events of a stream, read from a gateway as server-sent events.
 
 import { once } from "node:events";
-import http from "node:http";
-import https from "node:https";
+import type http from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
 
-import { neverConnected } from "./client.js";
 import { checkText } from "./encoding.js";
+import { type Endpoint, neverConnected, readRetryAfterMs } from "./endpoint.js";
 import { readValue } from "./json.js";
 import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 
-const LASTING = ["no_stream", "trimmed", "diverged", "forbidden", "invalid", "not_found"];
+const LASTING = ["no_stream", "trimmed", "diverged", "unauthorized", "forbidden", "invalid", "not_found"];
 /** The gateway sends a comment after 15 s without an event. */
 const MAX_SILENCE_MS = 45_000;
 const MIN_ATTEMPT_MS = 100;
@@ -21,15 +20,15 @@ const MAX_PAUSE_MS = 1000;
 /** Gives events in order, each once. Leaving a `for await` loop closes it. */
 export class Subscription<Value = unknown> implements AsyncIterable<StreamEvent<Value> | Gap>, Disposable {
   #cursor: string;
-  readonly #url: URL;
+  readonly #stream: Endpoint;
   readonly #schema: Schema<unknown, Value> | undefined;
   readonly #closing = new AbortController();
   readonly #messages: AsyncGenerator<StreamEvent | Gap | "open", void>;
 
   /** @internal */
-  constructor(url: URL, options: SubscribeOptions<Value> & { deadlineMs: number }) {
+  constructor(stream: Endpoint, options: SubscribeOptions<Value> & { deadlineMs: number }) {
     const { from = "newest", deadlineMs, schema, signal } = options;
-    [this.#url, this.#cursor, this.#schema] = [url, checkText(from), schema];
+    [this.#stream, this.#cursor, this.#schema] = [stream, checkText(from), schema];
     signal?.addEventListener("abort", () => this.close(), { signal: this.#closing.signal });
     if (signal?.aborted) this.close();
     this.#messages = this.#follow(deadlineMs);
@@ -74,9 +73,10 @@ export class Subscription<Value = unknown> implements AsyncIterable<StreamEvent<
           yield message;
         }
       } catch (cause) {
-        const error = asStreamError(cause, this.#url);
+        const error = asStreamError(cause, this.#stream);
         if (wasOpen) deadline = performance.now() + deadlineMs;
-        if (!signal.aborted && (error.isLasting || leftMs() === 0)) throw error;
+        if (!signal.aborted && (error.isLasting || leftMs() <= error.retryAfterMs)) throw error;
+        pauseMs = Math.max(pauseMs, error.retryAfterMs);
       }
       await pause(Math.min(pauseMs * (1 + Math.random() / 4), leftMs()), signal);
       pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
@@ -85,8 +85,8 @@ export class Subscription<Value = unknown> implements AsyncIterable<StreamEvent<
 
   async *#listen(leftMs: number): AsyncGenerator<StreamEvent | Gap | "open", never> {
     const { signal } = this.#closing;
-    const url = new URL(`?from=${encodeURIComponent(this.#cursor)}`, this.#url);
-    const response = await send(url, { signal, agent: false, timeout: Math.min(leftMs, MAX_SILENCE_MS) });
+    const target = this.#stream.at(`?from=${encodeURIComponent(this.#cursor)}`);
+    const response = await send(target, { signal, agent: false, timeout: Math.min(leftMs, MAX_SILENCE_MS) });
     response.setTimeout(MAX_SILENCE_MS);
     for await (const { event, data } of messagesOf(response)) {
       signal.throwIfAborted();
@@ -136,10 +136,13 @@ export class StreamError extends Error {
   override readonly name = "StreamError";
   /** The gateway's, or `unreachable`. */
   readonly code: string;
+  /** The pause that the gateway has asked for, or 0. */
+  readonly retryAfterMs: number;
 
-  constructor(message: string, details: { code: string; cause?: unknown }) {
+  constructor(message: string, details: { code: string; retryAfterMs?: number; cause?: unknown }) {
     super(message, details);
     this.code = details.code;
+    this.retryAfterMs = details.retryAfterMs ?? 0;
   }
 
   /** Whether another attempt would fail alike. */
@@ -155,22 +158,22 @@ export function checkEvent<Value>(event: StreamEvent, schema?: Schema<unknown, V
 
 /** Resolves to the response if it is a success. The `timeout` limits each silence. */
 export async function send(
-  url: URL,
+  target: Endpoint,
   options: http.RequestOptions & { timeout: number },
   body?: string,
 ): Promise<http.IncomingMessage> {
-  const request = (url.protocol === "https:" ? https : http).request(url, options);
+  const request = target.request(options);
   // Once there is a response, that reports the error.
   request.on("error", () => undefined).on("timeout", () => request.destroy(new Error("it stays silent")));
   const [response] = (await once(request.end(body), "response")) as [http.IncomingMessage];
-  if (response.statusCode !== 200) throw failureOf(await text(response));
+  if (response.statusCode !== 200) throw failureOf(await text(response), readRetryAfterMs(response));
   return response;
 }
 
-export function asStreamError(cause: unknown, { origin }: URL): StreamError {
+export function asStreamError(cause: unknown, { url }: Endpoint): StreamError {
   if (cause instanceof StreamError) return cause;
   const code = neverConnected(cause) ? "unreachable" : "unknown";
-  return new StreamError(`no valid answer from the gateway at ${origin}`, { code, cause });
+  return new StreamError(`no valid answer from the gateway at ${url.origin}`, { code, cause });
 }
 
 /** Resolves to false if the signal has ended it. */
@@ -180,9 +183,9 @@ export function pause(ms: number, signal: AbortSignal): Promise<boolean> {
 
 type Fields = Omit<StreamEvent, "time" | "gap"> & { time_ms: number; gap?: boolean };
 
-function failureOf(json: string): StreamError {
+function failureOf(json: string, retryAfterMs = 0): StreamError {
   const { error, code } = JSON.parse(json) as Record<string, unknown>;
-  return new StreamError(checkText(error), { code: checkText(code) });
+  return new StreamError(checkText(error), { code: checkText(code), retryAfterMs });
 }
 
 /** The complete messages that have data. A gateway writes the data in one line. */

@@ -7,6 +7,7 @@ import { checkInteger, checkText } from "./encoding.js";
 import { Refusal } from "./errors.js";
 import { readValue, writeValue } from "./json.js";
 import { checkParsed, mismatchOf, type Schema } from "./schema.js";
+import type { User } from "./user.js";
 
 const REFUSAL = "error: ";
 const MAX_CLIENT = 255;
@@ -105,6 +106,19 @@ export class Service implements AsyncDisposable {
     await this.#exchange(`!as ${checkInteger("the client", client, { max: MAX_CLIENT })}`);
   }
 
+  /** Later commands come from this user, so `allow` applies to them. Resolves to the user's id. */
+  async asUser(
+    name: string,
+    { roles = [], claims = {} }: Partial<Omit<User, "id">> = {},
+  ): Promise<Uint8Array> {
+    return this.#asVisitor(`!user ${writeValue({ name, roles, claims })}`);
+  }
+
+  /** Later commands come from this visitor without a login, 0 to 255. Resolves to its `ctx.caller`. */
+  async asAnonymous(visitor = 0): Promise<Uint8Array> {
+    return this.#asVisitor(`!anonymous ${checkInteger("the visitor", visitor, { max: MAX_CLIENT })}`);
+  }
+
   /** Takes a checkpoint and restores it in new processes. */
   async restore(): Promise<void> {
     await this.#exchange("!restore");
@@ -136,6 +150,10 @@ export class Service implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #asVisitor(directive: string): Promise<Uint8Array> {
+    return Buffer.from(checkText((await this.#exchange(directive)).caller), "hex");
   }
 
   async #reply(directive: string): Promise<string | undefined> {
@@ -227,6 +245,8 @@ interface Report extends Outcome {
   parked?: Parked[];
   /** Absent before SMRCloud 0.4.0. */
   events?: Appended[];
+  /** After `!user` and `!anonymous`. */
+  caller?: string;
   beside: Outcome[];
   differences: string[];
   anomalies: { message: string }[];

@@ -9,7 +9,7 @@ import { type SubscribeOptions, Subscription } from "./subscription.js";
 import { type ConsumeOptions, type EventHandler, Worker } from "./worker.js";
 
 export { CallError, Refusal };
-export type { CallOptions, Command, ErrorCode, Reply } from "./client.js";
+export type { CallOptions, ClientOptions, Command, ErrorCode, Reply } from "./client.js";
 export { ExactNumber } from "./number.js";
 export {
   type Gap,
@@ -61,7 +61,7 @@ export class Client extends PlainClient {
     options: SubscribeOptions<Value> = {},
   ): Promise<Subscription<Value>> {
     const deadlineMs = checkInteger("deadlineMs", options.deadlineMs ?? DEFAULT_DEADLINE_MS, { min: 1 });
-    const subscription = new Subscription(this.streamUrl(stream), { ...options, deadlineMs });
+    const subscription = new Subscription(this.streamAt(stream), { ...options, deadlineMs });
     await subscription.open();
     options.signal?.throwIfAborted();
     return subscription;
@@ -78,6 +78,6 @@ export class Client extends PlainClient {
     handler: EventHandler<Value>,
     options: ConsumeOptions<Value> = {},
   ): Promise<void> {
-    await new Worker(this.streamUrl(stream), consumer, handler, options).run();
+    await new Worker(this.streamAt(stream), consumer, handler, options).run();
   }
 }

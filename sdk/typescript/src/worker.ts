@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { json } from "node:stream/consumers";
 
 import { checkInteger, checkText } from "./encoding.js";
+import type { Endpoint } from "./endpoint.js";
 import type { Schema } from "./schema.js";
 import {
   asStreamError,
@@ -33,7 +34,7 @@ export class Worker<Value> {
   readonly #onError: NonNullable<ConsumeOptions<Value>["onError"]>;
 
   constructor(
-    private readonly stream: URL,
+    private readonly stream: Endpoint,
     private readonly consumer: string,
     private readonly handler: EventHandler<Value>,
     private readonly options: ConsumeOptions<Value>,
@@ -155,16 +156,16 @@ export class Worker<Value> {
 
   async #ask(verb: string, fields: object): Promise<unknown> {
     const consumer = encodeURIComponent(checkText(this.consumer));
-    const url = new URL(`${this.stream.href}/consumers/${consumer}/${verb}`);
+    const target = this.stream.at(`${this.stream.url.href}/consumers/${consumer}/${verb}`);
     const options = {
       method: "POST",
       headers: { "Content-Type": "application/json" },
       timeout: MAX_ANSWER_MS,
     };
     try {
-      return await json(await send(url, options, JSON.stringify({ worker: this.#name, ...fields })));
+      return await json(await send(target, options, JSON.stringify({ worker: this.#name, ...fields })));
     } catch (cause) {
-      throw asStreamError(cause, url);
+      throw asStreamError(cause, target);
     }
   }
 }

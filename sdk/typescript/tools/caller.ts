@@ -7,9 +7,9 @@ import { CallError, Client, Refusal } from "smrcloud/client";
 const clients: Record<string, Client> = {};
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const [url = "", deadlineMs, size, form] = line.split(" ");
+  const [url = "", deadlineMs, size, form, token] = line.split(" ");
   const [client, value, options] = [
-    (clients[url] ??= new Client(url)),
+    token ? new Client(url, { token }) : (clients[url] ??= new Client(url)),
     "x".repeat(Number(size)),
     { deadlineMs: Number(deadlineMs), ...(form === "keyed" && { idempotencyKey: "own" }) },
   ];

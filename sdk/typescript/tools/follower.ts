@@ -18,10 +18,10 @@ for await (const line of createInterface({ input: process.stdin })) {
   else verdicts.emit("verdict", verb, words.join(" "));
 }
 
-async function subscribe([url = "", deadlineMs, from = "-", count]: string[]): Promise<void> {
+async function subscribe([url = "", deadlineMs, from = "-", count, token]: string[]): Promise<void> {
   const options = { deadlineMs: Number(deadlineMs), ...(from !== "-" && { from }) };
   let left = Number(count);
-  for await (const event of await new Client(url).subscribe("events", options)) {
+  for await (const event of await new Client(url, { token }).subscribe("events", options)) {
     show(event);
     if (--left === 0) break;
   }

@@ -21,6 +21,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Allow_Kind int32
+
+const (
+	Allow_ROLES  Allow_Kind = 0
+	Allow_USERS  Allow_Kind = 1
+	Allow_ANYONE Allow_Kind = 2
+)
+
+// Enum value maps for Allow_Kind.
+var (
+	Allow_Kind_name = map[int32]string{
+		0: "ROLES",
+		1: "USERS",
+		2: "ANYONE",
+	}
+	Allow_Kind_value = map[string]int32{
+		"ROLES":  0,
+		"USERS":  1,
+		"ANYONE": 2,
+	}
+)
+
+func (x Allow_Kind) Enum() *Allow_Kind {
+	p := new(Allow_Kind)
+	*p = x
+	return p
+}
+
+func (x Allow_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Allow_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_smrcloud_v1_application_proto_enumTypes[0].Descriptor()
+}
+
+func (Allow_Kind) Type() protoreflect.EnumType {
+	return &file_smrcloud_v1_application_proto_enumTypes[0]
+}
+
+func (x Allow_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Allow_Kind.Descriptor instead.
+func (Allow_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6, 0}
+}
+
 type Container_Kind int32
 
 const (
@@ -60,11 +109,11 @@ func (x Container_Kind) String() string {
 }
 
 func (Container_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_smrcloud_v1_application_proto_enumTypes[0].Descriptor()
+	return file_smrcloud_v1_application_proto_enumTypes[1].Descriptor()
 }
 
 func (Container_Kind) Type() protoreflect.EnumType {
-	return &file_smrcloud_v1_application_proto_enumTypes[0]
+	return &file_smrcloud_v1_application_proto_enumTypes[1]
 }
 
 func (x Container_Kind) Number() protoreflect.EnumNumber {
@@ -73,7 +122,7 @@ func (x Container_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Container_Kind.Descriptor instead.
 func (Container_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10, 0}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11, 0}
 }
 
 type FromApplication struct {
@@ -509,6 +558,7 @@ type Command struct {
 	ResultSchema  string                 `protobuf:"bytes,5,opt,name=result_schema,json=resultSchema,proto3" json:"result_schema,omitempty"`
 	IsPrivate     bool                   `protobuf:"varint,6,opt,name=is_private,json=isPrivate,proto3" json:"is_private,omitempty"`
 	Description   string                 `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"`
+	Allow         *Allow                 `protobuf:"bytes,8,opt,name=allow,proto3" json:"allow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -592,6 +642,65 @@ func (x *Command) GetDescription() string {
 	return ""
 }
 
+func (x *Command) GetAllow() *Allow {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
+type Allow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          Allow_Kind             `protobuf:"varint,1,opt,name=kind,proto3,enum=smrcloud.v1.Allow_Kind" json:"kind,omitempty"`
+	Roles         []string               `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Allow) Reset() {
+	*x = Allow{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Allow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Allow) ProtoMessage() {}
+
+func (x *Allow) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Allow.ProtoReflect.Descriptor instead.
+func (*Allow) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Allow) GetKind() Allow_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Allow_ROLES
+}
+
+func (x *Allow) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
 type Parameter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -602,7 +711,7 @@ type Parameter struct {
 
 func (x *Parameter) Reset() {
 	*x = Parameter{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +723,7 @@ func (x *Parameter) String() string {
 func (*Parameter) ProtoMessage() {}
 
 func (x *Parameter) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[6]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +736,7 @@ func (x *Parameter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parameter.ProtoReflect.Descriptor instead.
 func (*Parameter) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{6}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Parameter) GetName() string {
@@ -659,7 +768,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +780,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[7]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +793,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{7}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Migration) GetName() string {
@@ -760,7 +869,7 @@ type Rename struct {
 
 func (x *Rename) Reset() {
 	*x = Rename{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +881,7 @@ func (x *Rename) String() string {
 func (*Rename) ProtoMessage() {}
 
 func (x *Rename) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[8]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +894,7 @@ func (x *Rename) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rename.ProtoReflect.Descriptor instead.
 func (*Rename) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{8}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rename) GetFrom() string {
@@ -813,7 +922,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +934,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[9]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +947,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{9}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Convert) GetContainer() string {
@@ -875,7 +984,7 @@ type Container struct {
 
 func (x *Container) Reset() {
 	*x = Container{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +996,7 @@ func (x *Container) String() string {
 func (*Container) ProtoMessage() {}
 
 func (x *Container) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[10]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1009,7 @@ func (x *Container) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Container.ProtoReflect.Descriptor instead.
 func (*Container) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{10}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Container) GetName() string {
@@ -943,13 +1052,15 @@ type Stream struct {
 	Readable          bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"`
 	UntilAcknowledged bool                   `protobuf:"varint,2,opt,name=until_acknowledged,json=untilAcknowledged,proto3" json:"until_acknowledged,omitempty"`
 	BytesMax          *uint64                `protobuf:"varint,3,opt,name=bytes_max,json=bytesMax,proto3,oneof" json:"bytes_max,omitempty"`
+	Allow             *Allow                 `protobuf:"bytes,4,opt,name=allow,proto3" json:"allow,omitempty"`
+	EventSchema       *string                `protobuf:"bytes,5,opt,name=event_schema,json=eventSchema,proto3,oneof" json:"event_schema,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1072,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[11]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1085,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Stream) GetReadable() bool {
@@ -998,6 +1109,20 @@ func (x *Stream) GetBytesMax() uint64 {
 	return 0
 }
 
+func (x *Stream) GetAllow() *Allow {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
+func (x *Stream) GetEventSchema() string {
+	if x != nil && x.EventSchema != nil {
+		return *x.EventSchema
+	}
+	return ""
+}
+
 type Turn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1013,7 +1138,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1150,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1163,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Turn) GetRun() uint64 {
@@ -1120,13 +1245,14 @@ type Start struct {
 	DecidedMs      uint64          `protobuf:"varint,6,opt,name=decided_ms,json=decidedMs,proto3" json:"decided_ms,omitempty"`
 	Seed           []byte          `protobuf:"bytes,7,opt,name=seed,proto3" json:"seed,omitempty"`
 	OnlyDecodes    bool            `protobuf:"varint,11,opt,name=only_decodes,json=onlyDecodes,proto3" json:"only_decodes,omitempty"`
+	User           *User           `protobuf:"bytes,12,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1264,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1277,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Start) GetHandler() isStart_Handler {
@@ -1246,6 +1372,13 @@ func (x *Start) GetOnlyDecodes() bool {
 	return false
 }
 
+func (x *Start) GetUser() *User {
+	if x != nil {
+		return x.User
+	}
+	return nil
+}
+
 type isStart_Handler interface {
 	isStart_Handler()
 }
@@ -1274,6 +1407,66 @@ func (*Start_Batch) isStart_Handler() {}
 
 func (*Start_Sample) isStart_Handler() {}
 
+type User struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Roles         []string               `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	Claims        string                 `protobuf:"bytes,3,opt,name=claims,proto3" json:"claims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *User) Reset() {
+	*x = User{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *User) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*User) ProtoMessage() {}
+
+func (x *User) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use User.ProtoReflect.Descriptor instead.
+func (*User) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *User) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *User) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
+func (x *User) GetClaims() string {
+	if x != nil {
+		return x.Claims
+	}
+	return ""
+}
+
 type Batch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Migration     uint32                 `protobuf:"varint,1,opt,name=migration,proto3" json:"migration,omitempty"`
@@ -1286,7 +1479,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1491,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1504,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Batch) GetMigration() uint32 {
@@ -1353,7 +1546,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1558,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1571,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Sample) GetContainer() uint32 {
@@ -1421,7 +1614,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1626,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1639,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Step) GetRun() uint64 {
@@ -1557,7 +1750,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1762,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1775,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Converted) GetEntries() []*Entry {
@@ -1619,7 +1812,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1824,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1837,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Operation) GetContainer() uint32 {
@@ -1899,7 +2092,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2104,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2117,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Lock) GetKeys() [][]byte {
@@ -1944,7 +2137,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2149,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2162,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -1997,7 +2190,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2009,7 +2202,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2022,7 +2215,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Scan) GetStart() []byte {
@@ -2055,7 +2248,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2260,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2273,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Wait) GetUntilMs() uint64 {
@@ -2101,7 +2294,7 @@ type Spawn struct {
 
 func (x *Spawn) Reset() {
 	*x = Spawn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2306,7 @@ func (x *Spawn) String() string {
 func (*Spawn) ProtoMessage() {}
 
 func (x *Spawn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2319,7 @@ func (x *Spawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spawn.ProtoReflect.Descriptor instead.
 func (*Spawn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Spawn) GetWords() []string {
@@ -2162,7 +2355,7 @@ type SetTimer struct {
 
 func (x *SetTimer) Reset() {
 	*x = SetTimer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2367,7 @@ func (x *SetTimer) String() string {
 func (*SetTimer) ProtoMessage() {}
 
 func (x *SetTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2380,7 @@ func (x *SetTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTimer.ProtoReflect.Descriptor instead.
 func (*SetTimer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetTimer) GetName() string {
@@ -2228,7 +2421,7 @@ type ListTimers struct {
 
 func (x *ListTimers) Reset() {
 	*x = ListTimers{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2433,7 @@ func (x *ListTimers) String() string {
 func (*ListTimers) ProtoMessage() {}
 
 func (x *ListTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2446,7 @@ func (x *ListTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimers.ProtoReflect.Descriptor instead.
 func (*ListTimers) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListTimers) GetPrefix() string {
@@ -2281,7 +2474,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2486,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2499,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Timer) GetName() string {
@@ -2342,7 +2535,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2547,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2560,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Result) GetEntries() []*Entry {
@@ -2440,7 +2633,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\fkeeps_fields\x18\f \x01(\bR\vkeepsFields\x1a:\n" +
 	"\fSchemasEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x02\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05usage\x18\x01 \x01(\tR\x05usage\x12\x1d\n" +
 	"\n" +
@@ -2453,7 +2646,16 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\rresult_schema\x18\x05 \x01(\tR\fresultSchema\x12\x1d\n" +
 	"\n" +
 	"is_private\x18\x06 \x01(\bR\tisPrivate\x12 \n" +
-	"\vdescription\x18\a \x01(\tR\vdescription\"7\n" +
+	"\vdescription\x18\a \x01(\tR\vdescription\x12(\n" +
+	"\x05allow\x18\b \x01(\v2\x12.smrcloud.v1.AllowR\x05allow\"t\n" +
+	"\x05Allow\x12+\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x17.smrcloud.v1.Allow.KindR\x04kind\x12\x14\n" +
+	"\x05roles\x18\x02 \x03(\tR\x05roles\"(\n" +
+	"\x04Kind\x12\t\n" +
+	"\x05ROLES\x10\x00\x12\t\n" +
+	"\x05USERS\x10\x01\x12\n" +
+	"\n" +
+	"\x06ANYONE\x10\x02\"7\n" +
 	"\tParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\tR\x06schema\"\xa0\x01\n" +
@@ -2484,19 +2686,22 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05MUTEX\x10\x03\x12\n" +
 	"\n" +
 	"\x06STREAM\x10\x04B\v\n" +
-	"\t_has_gaps\"\x83\x01\n" +
+	"\t_has_gaps\"\xe6\x01\n" +
 	"\x06Stream\x12\x1a\n" +
 	"\breadable\x18\x01 \x01(\bR\breadable\x12-\n" +
 	"\x12until_acknowledged\x18\x02 \x01(\bR\x11untilAcknowledged\x12 \n" +
-	"\tbytes_max\x18\x03 \x01(\x04H\x00R\bbytesMax\x88\x01\x01B\f\n" +
+	"\tbytes_max\x18\x03 \x01(\x04H\x00R\bbytesMax\x88\x01\x01\x12(\n" +
+	"\x05allow\x18\x04 \x01(\v2\x12.smrcloud.v1.AllowR\x05allow\x12&\n" +
+	"\fevent_schema\x18\x05 \x01(\tH\x01R\veventSchema\x88\x01\x01B\f\n" +
 	"\n" +
-	"_bytes_max\"\xa9\x01\n" +
+	"_bytes_maxB\x0f\n" +
+	"\r_event_schema\"\xa9\x01\n" +
 	"\x04Turn\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12*\n" +
 	"\x05start\x18\x02 \x01(\v2\x12.smrcloud.v1.StartH\x00R\x05start\x12-\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.smrcloud.v1.ResultH\x00R\x06result\x12,\n" +
 	"\x05abort\x18\x04 \x01(\v2\x14.smrcloud.v1.NothingH\x00R\x05abortB\x06\n" +
-	"\x04turn\"\xe9\x02\n" +
+	"\x04turn\"\x90\x03\n" +
 	"\x05Start\x12\x1a\n" +
 	"\acommand\x18\x01 \x01(\rH\x00R\acommand\x12\x12\n" +
 	"\x03raw\x18\x02 \x01(\fH\x00R\x03raw\x12*\n" +
@@ -2510,8 +2715,13 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\n" +
 	"decided_ms\x18\x06 \x01(\x04R\tdecidedMs\x12\x12\n" +
 	"\x04seed\x18\a \x01(\fR\x04seed\x12!\n" +
-	"\fonly_decodes\x18\v \x01(\bR\vonlyDecodesB\t\n" +
-	"\ahandler\"\x88\x01\n" +
+	"\fonly_decodes\x18\v \x01(\bR\vonlyDecodes\x12%\n" +
+	"\x04user\x18\f \x01(\v2\x11.smrcloud.v1.UserR\x04userB\t\n" +
+	"\ahandler\"D\n" +
+	"\x04User\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
+	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x16\n" +
+	"\x06claims\x18\x03 \x01(\tR\x06claims\"\x88\x01\n" +
 	"\x05Batch\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\rR\tmigration\x12\x18\n" +
 	"\areverse\x18\x02 \x01(\bR\areverse\x12,\n" +
@@ -2614,87 +2824,94 @@ func file_smrcloud_v1_application_proto_rawDescGZIP() []byte {
 	return file_smrcloud_v1_application_proto_rawDescData
 }
 
-var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_smrcloud_v1_application_proto_goTypes = []any{
-	(Container_Kind)(0),     // 0: smrcloud.v1.Container.Kind
-	(*FromApplication)(nil), // 1: smrcloud.v1.FromApplication
-	(*FromHost)(nil),        // 2: smrcloud.v1.FromHost
-	(*Nothing)(nil),         // 3: smrcloud.v1.Nothing
-	(*Memory)(nil),          // 4: smrcloud.v1.Memory
-	(*Declaration)(nil),     // 5: smrcloud.v1.Declaration
-	(*Command)(nil),         // 6: smrcloud.v1.Command
-	(*Parameter)(nil),       // 7: smrcloud.v1.Parameter
-	(*Migration)(nil),       // 8: smrcloud.v1.Migration
-	(*Rename)(nil),          // 9: smrcloud.v1.Rename
-	(*Convert)(nil),         // 10: smrcloud.v1.Convert
-	(*Container)(nil),       // 11: smrcloud.v1.Container
-	(*Stream)(nil),          // 12: smrcloud.v1.Stream
-	(*Turn)(nil),            // 13: smrcloud.v1.Turn
-	(*Start)(nil),           // 14: smrcloud.v1.Start
-	(*Batch)(nil),           // 15: smrcloud.v1.Batch
-	(*Sample)(nil),          // 16: smrcloud.v1.Sample
-	(*Step)(nil),            // 17: smrcloud.v1.Step
-	(*Converted)(nil),       // 18: smrcloud.v1.Converted
-	(*Operation)(nil),       // 19: smrcloud.v1.Operation
-	(*Lock)(nil),            // 20: smrcloud.v1.Lock
-	(*Entry)(nil),           // 21: smrcloud.v1.Entry
-	(*Scan)(nil),            // 22: smrcloud.v1.Scan
-	(*Wait)(nil),            // 23: smrcloud.v1.Wait
-	(*Spawn)(nil),           // 24: smrcloud.v1.Spawn
-	(*SetTimer)(nil),        // 25: smrcloud.v1.SetTimer
-	(*ListTimers)(nil),      // 26: smrcloud.v1.ListTimers
-	(*Timer)(nil),           // 27: smrcloud.v1.Timer
-	(*Result)(nil),          // 28: smrcloud.v1.Result
-	nil,                     // 29: smrcloud.v1.Declaration.SchemasEntry
+	(Allow_Kind)(0),         // 0: smrcloud.v1.Allow.Kind
+	(Container_Kind)(0),     // 1: smrcloud.v1.Container.Kind
+	(*FromApplication)(nil), // 2: smrcloud.v1.FromApplication
+	(*FromHost)(nil),        // 3: smrcloud.v1.FromHost
+	(*Nothing)(nil),         // 4: smrcloud.v1.Nothing
+	(*Memory)(nil),          // 5: smrcloud.v1.Memory
+	(*Declaration)(nil),     // 6: smrcloud.v1.Declaration
+	(*Command)(nil),         // 7: smrcloud.v1.Command
+	(*Allow)(nil),           // 8: smrcloud.v1.Allow
+	(*Parameter)(nil),       // 9: smrcloud.v1.Parameter
+	(*Migration)(nil),       // 10: smrcloud.v1.Migration
+	(*Rename)(nil),          // 11: smrcloud.v1.Rename
+	(*Convert)(nil),         // 12: smrcloud.v1.Convert
+	(*Container)(nil),       // 13: smrcloud.v1.Container
+	(*Stream)(nil),          // 14: smrcloud.v1.Stream
+	(*Turn)(nil),            // 15: smrcloud.v1.Turn
+	(*Start)(nil),           // 16: smrcloud.v1.Start
+	(*User)(nil),            // 17: smrcloud.v1.User
+	(*Batch)(nil),           // 18: smrcloud.v1.Batch
+	(*Sample)(nil),          // 19: smrcloud.v1.Sample
+	(*Step)(nil),            // 20: smrcloud.v1.Step
+	(*Converted)(nil),       // 21: smrcloud.v1.Converted
+	(*Operation)(nil),       // 22: smrcloud.v1.Operation
+	(*Lock)(nil),            // 23: smrcloud.v1.Lock
+	(*Entry)(nil),           // 24: smrcloud.v1.Entry
+	(*Scan)(nil),            // 25: smrcloud.v1.Scan
+	(*Wait)(nil),            // 26: smrcloud.v1.Wait
+	(*Spawn)(nil),           // 27: smrcloud.v1.Spawn
+	(*SetTimer)(nil),        // 28: smrcloud.v1.SetTimer
+	(*ListTimers)(nil),      // 29: smrcloud.v1.ListTimers
+	(*Timer)(nil),           // 30: smrcloud.v1.Timer
+	(*Result)(nil),          // 31: smrcloud.v1.Result
+	nil,                     // 32: smrcloud.v1.Declaration.SchemasEntry
 }
 var file_smrcloud_v1_application_proto_depIdxs = []int32{
-	5,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
-	17, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
-	4,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	17, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
-	13, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
-	3,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
-	3,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
-	6,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
-	11, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	29, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
-	8,  // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
-	7,  // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
-	9,  // 12: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
-	10, // 13: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
-	0,  // 14: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	12, // 15: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
-	14, // 16: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	28, // 17: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	3,  // 18: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	15, // 19: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
-	16, // 20: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
-	21, // 21: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
-	21, // 22: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
-	19, // 23: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	18, // 24: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
-	21, // 25: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
-	20, // 26: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	3,  // 27: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	3,  // 28: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	21, // 29: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	22, // 30: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	23, // 31: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	24, // 32: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	22, // 33: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
-	25, // 34: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
-	26, // 35: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
-	21, // 36: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	27, // 37: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
-	28, // 38: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
-	1,  // 39: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	2,  // 40: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	40, // [40:41] is the sub-list for method output_type
-	39, // [39:40] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	6,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
+	20, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
+	5,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
+	20, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	15, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	4,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
+	4,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
+	7,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
+	13, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
+	32, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
+	10, // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
+	9,  // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
+	8,  // 12: smrcloud.v1.Command.allow:type_name -> smrcloud.v1.Allow
+	0,  // 13: smrcloud.v1.Allow.kind:type_name -> smrcloud.v1.Allow.Kind
+	11, // 14: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
+	12, // 15: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
+	1,  // 16: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
+	14, // 17: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
+	8,  // 18: smrcloud.v1.Stream.allow:type_name -> smrcloud.v1.Allow
+	16, // 19: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	31, // 20: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	4,  // 21: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	18, // 22: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
+	19, // 23: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
+	17, // 24: smrcloud.v1.Start.user:type_name -> smrcloud.v1.User
+	24, // 25: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
+	24, // 26: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
+	22, // 27: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	21, // 28: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
+	24, // 29: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
+	23, // 30: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	4,  // 31: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	4,  // 32: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	24, // 33: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	25, // 34: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	26, // 35: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	27, // 36: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	25, // 37: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
+	28, // 38: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
+	29, // 39: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
+	24, // 40: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	30, // 41: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
+	31, // 42: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
+	2,  // 43: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	3,  // 44: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	44, // [44:45] is the sub-list for method output_type
+	43, // [43:44] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -2711,31 +2928,31 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Memory_Restored)(nil),
 		(*Memory_Failure)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[7].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[8].OneofWrappers = []any{
 		(*Migration_Drop)(nil),
 		(*Migration_Rename)(nil),
 		(*Migration_Convert)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[10].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{
 		(*Turn_Start)(nil),
 		(*Turn_Result)(nil),
 		(*Turn_Abort)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{
 		(*Start_Command)(nil),
 		(*Start_Raw)(nil),
 		(*Start_Batch)(nil),
 		(*Start_Sample)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[16].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[18].OneofWrappers = []any{
 		(*Step_Reply)(nil),
 		(*Step_Failure)(nil),
 		(*Step_Result)(nil),
 		(*Step_Converted)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[18].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{
 		(*Operation_Lock)(nil),
 		(*Operation_LockAll)(nil),
 		(*Operation_Unlock)(nil),
@@ -2752,19 +2969,19 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Operation_ListTimers)(nil),
 		(*Operation_Append)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[21].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[22].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[23].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[24].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[27].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_smrcloud_v1_application_proto_rawDesc), len(file_smrcloud_v1_application_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   29,
+			NumEnums:      2,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -16,25 +16,33 @@ import (
 
 func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var url, form string
+		var url, form, token string
 		var deadlineMs, size int
-		if words, err := fmt.Sscan(lines.Text(), &url, &deadlineMs, &size, &form); words < 3 {
+		if words, err := fmt.Sscan(lines.Text(), &url, &deadlineMs, &size, &form, &token); words < 3 {
 			log.Fatal(err)
 		}
-		fmt.Println(call(url, form, time.Duration(deadlineMs)*time.Millisecond, size))
+		gateway, err := clientOf(url, token)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(call(gateway, form, time.Duration(deadlineMs)*time.Millisecond, size))
 	}
 }
 
 var clients = map[string]*client.Client{}
 
-func call(url, form string, deadline time.Duration, size int) (reply string) {
-	var err error
+func clientOf(url, token string) (gateway *client.Client, err error) {
 	if clients[url] == nil {
-		if clients[url], err = client.New(url); err != nil {
-			log.Fatal(err)
-		}
+		clients[url], err = client.New(url)
 	}
-	gateway := clients[url]
+	if err != nil || token == "" {
+		return clients[url], err
+	}
+	return clients[url].WithToken(token)
+}
+
+func call(gateway *client.Client, form string, deadline time.Duration, size int) (reply string) {
+	var err error
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
 	switch value := strings.Repeat("x", size); form {

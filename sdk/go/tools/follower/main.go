@@ -45,7 +45,11 @@ func subscribe(args []string) error {
 	if args[2] != "-" {
 		options.From = args[2]
 	}
-	subscription, err := must(client.New(args[0])).Subscribe(context.Background(), "events", options)
+	gateway := must(client.New(args[0]))
+	if len(args) > 4 {
+		gateway = must(gateway.WithToken(args[4]))
+	}
+	subscription, err := gateway.Subscribe(context.Background(), "events", options)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,8 @@ func main() {
 		app = newSequence()
 	} else if slices.Contains(os.Args[1:], "typed") {
 		app = newTyped()
+	} else if slices.Contains(os.Args[1:], "users") {
+		app = newUsers()
 	} else if slices.Contains(os.Args[1:], "releases") {
 		app = newRelease(os.Args[len(os.Args)-1])
 	} else if slices.Contains(os.Args[1:], "memory") {

@@ -7,8 +7,10 @@ from ._context import Context, Timer
 from ._errors import InvalidProof, LossyWrite, OutOfRange, Refusal
 from ._locks import Entry, Guard
 from ._proof import verify
+from ._users import Allow, User
 
 __all__ = [
+    "Allow",
     "Application",
     "Cell",
     "Context",
@@ -24,6 +26,7 @@ __all__ = [
     "Stream",
     "Table",
     "Timer",
+    "User",
     "local",
     "verify",
 ]

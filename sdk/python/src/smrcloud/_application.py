@@ -4,7 +4,7 @@ import inspect
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._codec import BYTES, Codec, checked, json_codec, without_none
 from ._commands import Command, declare_types
@@ -15,7 +15,11 @@ from ._handlers import Handlers, Memory, Reply
 from ._migrations import Conversion, Converter
 from ._process import serve
 from ._rules import Rules
-from ._values import typed_codec
+from ._users import Allow, declare_allow
+from ._values import json_type, typed_codec
+
+if TYPE_CHECKING:
+    from ._types import JsonType
 
 T = TypeVar("T")
 Handler = TypeVar("Handler", bound=Callable[..., object])
@@ -38,6 +42,8 @@ class Application:
             install()
         self._declaration = pb.Declaration(name=name, atomic=atomic, keeps_fields=self._rules.keeps_fields)
         self._handlers = Handlers(self._rules)
+        # Of the streams with `allow`, by the index of the container.
+        self._event_types: dict[int, JsonType] = {}
         self._has_started = False
 
     @overload
@@ -84,6 +90,7 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        allow: Allow | None = None,
     ) -> Stream[T]: ...
     @overload
     def stream(
@@ -94,6 +101,7 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        allow: Allow | None = None,
         exact_numbers: bool = False,
     ) -> Stream[Any]: ...
     def stream(
@@ -104,20 +112,30 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        allow: Allow | None = None,
         exact_numbers: bool = False,
     ) -> Stream[Any]:
         """Events of an atomic application, with values as in `table`. Clients get them only if `readable`.
 
         Beyond `bytes_max`, which is 16 MiB by default, the oldest events are dropped. With
         `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
+        `allow` is as for `command`, and makes the stream readable.
         """
         # Clients read events, so these get no unknown fields of a row.
         rules = replace(self._rules, keeps_fields=False)
-        codec = self._codec(f"stream `{name}`", value_type, rules, exact_numbers=exact_numbers)
-        options = pb.Stream(readable=readable, until_acknowledged=until_acknowledged, bytes_max=bytes_max)
+        place = f"stream `{name}`"
+        codec = self._codec(place, value_type, rules, exact_numbers=exact_numbers)
+        options = pb.Stream(
+            readable=readable,
+            until_acknowledged=until_acknowledged,
+            bytes_max=bytes_max,
+            allow=declare_allow(allow, place),
+        )
         container = pb.Container(name=name, kind=pb.Container.STREAM, json=True, stream=options)
         index = self._declare(container)
         self._handlers.codecs[index] = codec
+        if allow is not None and value_type is not None:
+            self._event_types[index] = json_type(value_type, place)
         return Stream(index, codec)
 
     def counter(self, name: str) -> Counter:
@@ -137,10 +155,22 @@ class Application:
     def command(self, usage: Handler) -> Handler: ...
     @overload
     def command(
-        self, usage: str = "", *, reads_only: bool = False, frees_space: bool = False, private: bool = False
+        self,
+        usage: str = "",
+        *,
+        reads_only: bool = False,
+        frees_space: bool = False,
+        private: bool = False,
+        allow: Allow | None = None,
     ) -> Callable[[Handler], Handler]: ...
     def command(
-        self, usage: Any = "", *, reads_only: bool = False, frees_space: bool = False, private: bool = False
+        self,
+        usage: Any = "",
+        *,
+        reads_only: bool = False,
+        frees_space: bool = False,
+        private: bool = False,
+        allow: Allow | None = None,
     ) -> Any:
         """Decorates the handler of a command: `book SLOT PATIENT`, `list [DOCTOR]`, `tag SLOT WORD...`.
 
@@ -151,14 +181,22 @@ class Application:
         With `reads_only`, clients that may only read may give the command. With `frees_space`, it still runs
         while the state exceeds the setting `state_bytes_max`. With `private`, only timers and other commands
         may give it.
+
+        The web reaches it only with `allow`: "anyone", "users" who have signed in, or a list of roles, of
+        which a user needs one.
         """
         text, scope = "" if callable(usage) else usage, _scope_of_caller()
 
         def declare(handler: Handler) -> Handler:
             self._check_not_started()
             _check_synchronous(handler)
+            place = f"command `{text or getattr(handler, '__name__', handler)}`"
             command = pb.Command(
-                usage=text, reads_only=reads_only, frees_space=frees_space, is_private=private
+                usage=text,
+                reads_only=reads_only,
+                frees_space=frees_space,
+                is_private=private,
+                allow=declare_allow(allow, place),
             )
             self._handlers.commands.append(Command(command, handler, scope, self._rules))
             return handler
@@ -230,7 +268,7 @@ class Application:
         commands = self._handlers.commands
         for command in commands:
             command.resolve()
-        declare_types(commands, self._declaration)
+        declare_types(commands, self._event_types, self._declaration)
         self._declaration.commands.extend(command.declared for command in commands)
         self._declaration.reads_samples |= any(command.arguments for command in commands)
         self._declaration.version = _lowest_version(self._declaration)
@@ -261,9 +299,12 @@ class Application:
 
 def _lowest_version(declaration: pb.Declaration) -> int:
     """A host that would ignore a part of the declaration refuses this version."""
+    streams = [each.stream for each in declaration.containers if each.kind == pb.Container.STREAM]
+    parts: list[pb.Command | pb.Stream] = [*declaration.commands, *streams]
+    if any(each.HasField("allow") for each in parts):
+        return 4
     has_types = any(each.parameters or each.result_schema or each.is_private for each in declaration.commands)
-    has_streams = any(each.kind == pb.Container.STREAM for each in declaration.containers)
-    if has_types or has_streams or declaration.migrations:
+    if has_types or streams or declaration.migrations:
         return 3
     return 2 if declaration.atomic else 1
 

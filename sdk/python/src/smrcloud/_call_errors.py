@@ -31,6 +31,7 @@ class Unknown(CallError):
 
 _BY_CODE: dict[str, type[CallError]] = {
     "invalid": Rejected,
+    "unauthorized": Rejected,
     "forbidden": Rejected,
     "too_large": Rejected,
     "not_found": Rejected,

@@ -145,15 +145,18 @@ class Command:
         return _Argument(word.strip("[].").lower(), "..." in word, parameter, kind)
 
 
-def declare_types(commands: Sequence[Command], declaration: pb.Declaration) -> None:
-    """Adds the schemas of all commands together, since they share the named ones."""
+def declare_types(
+    commands: Sequence[Command], events: Mapping[int, "JsonType"], declaration: pb.Declaration
+) -> None:
+    """Adds the schemas of all commands and events together, since they share the named ones."""
     arguments = [argument.type for command in commands for argument in command.arguments]
     results = [command.result for command in commands if command.result]
-    if not arguments and not results:
+    if not (arguments or results or events):
         return
     from ._types import schemas_of
 
-    schemas, shared = schemas_of(arguments, results)
+    # An event is stored in the form that its type reads, so it has no computed fields.
+    schemas, shared = schemas_of([*arguments, *events.values()], results)
     declaration.schemas.update({name: json.dumps(schema) for name, schema in shared.items()})
     for command in commands:
         for argument in command.arguments:
@@ -161,6 +164,8 @@ def declare_types(commands: Sequence[Command], declaration: pb.Declaration) -> N
             command.declared.parameters.add(name=argument.name, schema=json.dumps(schema))
         if command.result:
             command.declared.result_schema = json.dumps(schemas[command.result])
+    for index, event in events.items():
+        declaration.containers[index].stream.event_schema = json.dumps(schemas[event])
 
 
 @dataclass(frozen=True)

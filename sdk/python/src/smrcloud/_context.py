@@ -9,9 +9,11 @@ from uuid import UUID
 
 from ._agreed import Seed, resolve
 from ._codec import milliseconds
+from ._errors import Refusal
 from ._generated import application_pb2 as pb
 from ._run import Run
-from ._values import words_of
+from ._users import SIGN_IN_FIRST, User
+from ._values import read_value, words_of
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _U64_MAX = (1 << 64) - 1
@@ -52,8 +54,22 @@ class Context:
 
     @property
     def caller(self) -> bytes:
-        """The public key of the client, 32 bytes."""
+        """The public key of the client, or the id of a visitor from the web. 32 bytes."""
         return self._start().caller
+
+    @property
+    def user(self) -> User | None:
+        """None for an anonymous visitor, a timer, and a client with a key of its own."""
+        start = self._start()
+        if not start.HasField("user"):
+            return None
+        return User(start.user.id, tuple(start.user.roles), read_value(start.user.claims))
+
+    def require_user(self) -> User:
+        """The user. Raises `Refusal` without one."""
+        if (user := self.user) is None:
+            raise Refusal(SIGN_IN_FIRST)
+        return user
 
     def random_bytes(self, count: int) -> bytes:
         """The next `count` random bytes."""

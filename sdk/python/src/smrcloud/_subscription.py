@@ -11,18 +11,16 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPResponse
-from typing import Any, Generic, Literal, TypeAlias, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 from urllib.parse import quote
 
 from ._codec import write_exactly
+from ._endpoint import Endpoint, retry_after_s
 from ._values import json_type, read_value
 
 T = TypeVar("T")
 
-# Gives a connection to the gateway with this timeout in seconds. It is not open yet.
-Connect: TypeAlias = Callable[[float], HTTPConnection]
-
-_LASTING = {"no_stream", "trimmed", "diverged", "forbidden", "invalid", "not_found"}
+_LASTING = {"no_stream", "trimmed", "diverged", "unauthorized", "forbidden", "invalid", "not_found"}
 
 # The gateway sends a comment after 15 s without an event.
 _SILENCE_MAX_S = 45.0
@@ -44,12 +42,14 @@ class Subscription(Generic[T]):
     """
 
     def __init__(
-        self, connect: Connect, path: str, start: str, deadline_s: float, read: Callable[[Any], T]
+        self, endpoint: Endpoint, path: str, start: str, deadline_s: float, read: Callable[[Any], T]
     ) -> None:
         self.cursor = start
-        self._connect, self._path, self._deadline_s, self._read = connect, path, deadline_s, read
+        self._endpoint, self._path, self._deadline_s, self._read = endpoint, path, deadline_s, read
         self._closed = threading.Event()
         self._socket: socket.socket | None = None
+        # The end of the pause that the gateway has asked for.
+        self._not_before_s = 0.0
         self._messages = self._follow()
         self._reading = threading.Lock()
 
@@ -96,19 +96,23 @@ class Subscription(Generic[T]):
             except StreamError as error:
                 if was_open:
                     end_s = time.monotonic() + self._deadline_s
-                if not self._closed.is_set() and (error.is_lasting or time.monotonic() >= end_s):
+                is_late = max(time.monotonic(), self._not_before_s) >= end_s
+                if not self._closed.is_set() and (error.is_lasting or is_late):
                     raise
-            self._closed.wait(min(pause_s * random.uniform(1, 1.25), end_s - time.monotonic()))
+            wait_s = max(pause_s, self._not_before_s - time.monotonic()) * random.uniform(1, 1.25)
+            self._closed.wait(min(wait_s, end_s - time.monotonic()))
             pause_s = min(2 * pause_s, _PAUSE_MAX_S)
 
     def _listen(self, left_s: float) -> Iterator[dict[str, Any] | None]:
-        with connected(self._connect, min(left_s, _CONNECT_MAX_S)) as connection:
+        with connected(self._endpoint, min(left_s, _CONNECT_MAX_S)) as connection:
             self._socket = held = connection.sock
             if self._closed.is_set():
                 return
             held.settimeout(min(left_s, _SILENCE_MAX_S))
-            connection.request("GET", f"{self._path}?from={quote(self.cursor, safe='')}")
+            path = f"{self._path}?from={quote(self.cursor, safe='')}"
+            connection.request("GET", path, headers=self._endpoint.headers)
             with connection.getresponse() as response:
+                self._not_before_s = time.monotonic() + retry_after_s(response)
                 for name, data in _messages(accepted(response)):
                     if self._closed.is_set():
                         return
@@ -178,10 +182,10 @@ def reader_of(value_type: object) -> Callable[[Any], Any]:
 
 
 @contextmanager
-def connected(connect: Connect, timeout_s: float) -> Iterator[HTTPConnection]:
+def connected(endpoint: Endpoint, timeout_s: float) -> Iterator[HTTPConnection]:
     """Each failure of the connection, and each answer that is not a gateway's, raises `StreamError`."""
     code = "unreachable"
-    with closing(connect(timeout_s)) as connection:
+    with closing(endpoint.connection(timeout_s)) as connection:
         try:
             connection.connect()
             code = "unknown"

@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote
 
-from ._subscription import Connect, Event, Gap, StreamError, Subscription, accepted, connected
+from ._endpoint import Endpoint
+from ._subscription import Event, Gap, StreamError, Subscription, accepted, connected
 
 T = TypeVar("T")
 
@@ -48,7 +49,7 @@ class _Lease(NamedTuple):
 
 @dataclass(kw_only=True)
 class Worker:
-    connect: Connect
+    endpoint: Endpoint
     # Of the stream.
     path: str
     consumer: str
@@ -80,7 +81,7 @@ class Worker:
 
     def _work(self, lease: _Lease) -> None:
         """Returns when the worker is stopped, or may have lost the lease."""
-        events = Subscription(self.connect, self.path, lease.cursor, _LEASE_MS / 1000, lambda value: value)
+        events = Subscription(self.endpoint, self.path, lease.cursor, _LEASE_MS / 1000, lambda value: value)
         finished = threading.Event()
         renewals = threading.Thread(target=self._renew, args=(lease.epoch, events, finished), daemon=True)
         renewals.start()
@@ -165,8 +166,10 @@ class Worker:
     def _ask(self, verb: str, fields: dict[str, Any], read: Callable[[Any], T]) -> T:
         path = f"{self.path}/consumers/{quote(self.consumer, safe='')}/{verb}"
         body = json.dumps({"worker": self.name, **fields}).encode()
-        with connected(self.connect, _ANSWER_MAX_S) as connection:
-            connection.request("POST", path, body, {"Content-Type": "application/json"})
+        with connected(self.endpoint, _ANSWER_MAX_S) as connection:
+            connection.request(
+                "POST", path, body, {"Content-Type": "application/json", **self.endpoint.headers}
+            )
             with connection.getresponse() as response:
                 return read(json.load(accepted(response)))
 

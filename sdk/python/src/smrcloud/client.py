@@ -12,12 +12,14 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import timedelta
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from http.client import HTTPException
+from ssl import SSLEOFError
 from typing import Any, NamedTuple, TypeAlias, TypeVar, overload
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 from ._call_errors import CallError, Fault, NotRun, Rejected, Unknown, error_type
 from ._codec import milliseconds
+from ._endpoint import Endpoint, retry_after_s
 from ._errors import REFUSAL_PREFIX, Refusal
 from ._subscription import Event, Gap, StreamError, Subscription, reader_of
 from ._values import read_value, write_value
@@ -65,12 +67,15 @@ class Client:
     It repeats a call only after `busy`, not before `Retry-After`, and until the deadline. A lost connection
     raises `Unknown`, since the next gateway may have another client key, and would then run the command
     again.
+
+    A public gateway serves `command` and `subscribe`. `token` is a user's access token or an API key for it,
+    and needs https unless the gateway is on this machine.
     """
 
-    def __init__(self, url: str, *, deadline: timedelta = timedelta(seconds=30)) -> None:
-        self._url = urlsplit(url)
-        if self._url.scheme not in ("http", "https") or not self._url.hostname:
-            raise ValueError(f"{url!r} is not the URL of a gateway, such as http://127.0.0.1:8080")
+    def __init__(
+        self, url: str, *, deadline: timedelta = timedelta(seconds=30), token: str | None = None
+    ) -> None:
+        self._endpoint = Endpoint(url, token)
         self._deadline = deadline
         # Of answers under keys that this client has made up. Each request returns the latest one.
         self._receipts: list[str] = []
@@ -150,7 +155,7 @@ class Client:
         """
         deadline_s = milliseconds(self._deadline) / 1000
         path, read = self._path_of(stream), reader_of(value_type)
-        return Subscription(self._connect, path, start, deadline_s, read)._open()
+        return Subscription(self._endpoint, path, start, deadline_s, read)._open()
 
     def consume(
         self,
@@ -174,7 +179,7 @@ class Client:
             raise TypeError(f"{handler!r} is asynchronous; declare it with `def`, not `async def`")
         read = reader_of(value_type)
         Worker(
-            connect=self._connect,
+            endpoint=self._endpoint,
             path=self._path_of(stream),
             consumer=consumer,
             handler=lambda event: handler(replace(event, value=read(event.value))),
@@ -183,11 +188,7 @@ class Client:
         ).run()
 
     def _path_of(self, stream: str) -> str:
-        return f"{self._url.path.rstrip('/')}/v1/streams/{quote(stream, safe='')}"
-
-    def _connect(self, timeout_s: float) -> HTTPConnection:
-        connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
-        return connect(self._url.netloc, timeout=timeout_s)
+        return f"{self._endpoint.path}/v1/streams/{quote(stream, safe='')}"
 
     def _call(
         self, request: _Request, read: Callable[[bytes], _T], deadline: timedelta | None, key: str | None
@@ -214,25 +215,23 @@ class Client:
         if len(body) > _BODY_BYTES_MAX:
             message = f"the call takes {len(body)} bytes, and a gateway accepts at most {_BODY_BYTES_MAX}"
             raise Rejected(message, "too_large", key)
-        headers = {"Content-Type": "application/json", "Idempotency-Key": key}
+        headers = {"Content-Type": "application/json", "Idempotency-Key": key, **self._endpoint.headers}
         with suppress(IndexError):
             headers[_RECEIPT] = self._receipts.pop()
-        address = self._url.netloc
+        address = self._endpoint.address
         # A kept connection may close just as a request leaves, and the outcome would be unknown.
-        with closing(self._connect(deadline_ms / 1000 + _GRACE_S)) as connection:
+        with closing(self._endpoint.connection(deadline_ms / 1000 + _GRACE_S)) as connection:
             try:
                 connection.connect()
             except OSError as error:
                 raise NotRun(f"cannot reach the gateway at {address}: {error}", "unreachable", key) from error
             try:
                 # The gateway may answer and close before the body ends. That answer can still be read.
-                with suppress(BrokenPipeError, ConnectionResetError):
-                    connection.request("POST", self._url.path.rstrip("/") + path, body, headers)
+                with suppress(BrokenPipeError, ConnectionResetError, SSLEOFError):
+                    connection.request("POST", self._endpoint.path + path, body, headers)
                 with connection.getresponse() as response:
-                    retry_after = response.getheader("Retry-After", "").strip()
-                    retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
                     receipts = response.headers.get_all(_RECEIPT, [])[:1]
-                    return _Response(response.status, retry_after_s, receipts, response.read())
+                    return _Response(response.status, retry_after_s(response), receipts, response.read())
             except (OSError, HTTPException) as error:
                 message = f"the gateway at {address} did not answer, and the command may have run: {error}"
                 raise Unknown(message, "unknown", key) from error

@@ -111,6 +111,17 @@ class Service:
         """Later commands come from this client, from 0 to 255."""
         self._exchange(f"!as {number:d}")
 
+    def as_user(self, name: str, *, roles: Sequence[str] = (), claims: Mapping[str, object] = {}) -> bytes:
+        """Later commands come from this user, so `allow` applies to them. Returns the user's id."""
+        if isinstance(roles, str):
+            raise TypeError(f"roles are a list, such as [{roles!r}]")
+        user = write_value({"name": name, "roles": list(roles), "claims": dict(claims)})
+        return bytes.fromhex(self._report(f"!user {user}")["caller"])
+
+    def as_anonymous(self, number: int = 0) -> bytes:
+        """Later commands come from this visitor without a login, from 0 to 255. Returns its `ctx.caller`."""
+        return bytes.fromhex(self._report(f"!anonymous {number:d}")["caller"])
+
     def restore(self) -> None:
         """Takes a checkpoint, and restores it in new processes."""
         self._exchange("!restore")
@@ -150,6 +161,10 @@ class Service:
         return outcome.reply
 
     def _exchange(self, line: str) -> list[Outcome]:
+        report = self._report(line)
+        return [Outcome(each["reply"], each["fault"]) for each in [*report["beside"], report]]
+
+    def _report(self, line: str) -> Any:
         with suppress(BrokenPipeError):
             self._input.write(f"{line}\n".encode())
             self._input.flush()
@@ -169,7 +184,7 @@ class Service:
             sys.stderr.writelines(f"{doubt}\n" for doubt in report["undecided"])
             if report["anomalies"]:
                 raise Anomaly("\n".join(each["message"] for each in report["anomalies"]))
-        return [Outcome(each["reply"], each["fault"]) for each in [*report["beside"], report]]
+        return report
 
 
 def _one_word(text: str) -> str:

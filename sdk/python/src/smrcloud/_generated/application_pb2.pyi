@@ -79,7 +79,7 @@ class Declaration(_message.Message):
     def __init__(self, version: _Optional[int] = ..., token: _Optional[str] = ..., name: _Optional[str] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., containers: _Optional[_Iterable[_Union[Container, _Mapping]]] = ..., has_fallback: _Optional[bool] = ..., own_memory: _Optional[bool] = ..., atomic: _Optional[bool] = ..., schemas: _Optional[_Mapping[str, str]] = ..., migrations: _Optional[_Iterable[_Union[Migration, _Mapping]]] = ..., reads_samples: _Optional[bool] = ..., keeps_fields: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("usage", "reads_only", "frees_space", "parameters", "result_schema", "is_private", "description")
+    __slots__ = ("usage", "reads_only", "frees_space", "parameters", "result_schema", "is_private", "description", "allow")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     READS_ONLY_FIELD_NUMBER: _ClassVar[int]
     FREES_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -87,6 +87,7 @@ class Command(_message.Message):
     RESULT_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     IS_PRIVATE_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_FIELD_NUMBER: _ClassVar[int]
     usage: str
     reads_only: bool
     frees_space: bool
@@ -94,7 +95,24 @@ class Command(_message.Message):
     result_schema: str
     is_private: bool
     description: str
-    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ..., frees_space: _Optional[bool] = ..., parameters: _Optional[_Iterable[_Union[Parameter, _Mapping]]] = ..., result_schema: _Optional[str] = ..., is_private: _Optional[bool] = ..., description: _Optional[str] = ...) -> None: ...
+    allow: Allow
+    def __init__(self, usage: _Optional[str] = ..., reads_only: _Optional[bool] = ..., frees_space: _Optional[bool] = ..., parameters: _Optional[_Iterable[_Union[Parameter, _Mapping]]] = ..., result_schema: _Optional[str] = ..., is_private: _Optional[bool] = ..., description: _Optional[str] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ...) -> None: ...
+
+class Allow(_message.Message):
+    __slots__ = ("kind", "roles")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        ROLES: _ClassVar[Allow.Kind]
+        USERS: _ClassVar[Allow.Kind]
+        ANYONE: _ClassVar[Allow.Kind]
+    ROLES: Allow.Kind
+    USERS: Allow.Kind
+    ANYONE: Allow.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    ROLES_FIELD_NUMBER: _ClassVar[int]
+    kind: Allow.Kind
+    roles: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, kind: _Optional[_Union[Allow.Kind, str]] = ..., roles: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Parameter(_message.Message):
     __slots__ = ("name", "schema")
@@ -160,14 +178,18 @@ class Container(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ..., has_gaps: _Optional[bool] = ...) -> None: ...
 
 class Stream(_message.Message):
-    __slots__ = ("readable", "until_acknowledged", "bytes_max")
+    __slots__ = ("readable", "until_acknowledged", "bytes_max", "allow", "event_schema")
     READABLE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_FIELD_NUMBER: _ClassVar[int]
+    EVENT_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     readable: bool
     until_acknowledged: bool
     bytes_max: int
-    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ...) -> None: ...
+    allow: Allow
+    event_schema: str
+    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ..., event_schema: _Optional[str] = ...) -> None: ...
 
 class Turn(_message.Message):
     __slots__ = ("run", "start", "result", "abort")
@@ -182,7 +204,7 @@ class Turn(_message.Message):
     def __init__(self, run: _Optional[int] = ..., start: _Optional[_Union[Start, _Mapping]] = ..., result: _Optional[_Union[Result, _Mapping]] = ..., abort: _Optional[_Union[Nothing, _Mapping]] = ...) -> None: ...
 
 class Start(_message.Message):
-    __slots__ = ("command", "raw", "batch", "sample", "arguments", "typed_arguments", "caller", "now_ms", "decided_ms", "seed", "only_decodes")
+    __slots__ = ("command", "raw", "batch", "sample", "arguments", "typed_arguments", "caller", "now_ms", "decided_ms", "seed", "only_decodes", "user")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     RAW_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
@@ -194,6 +216,7 @@ class Start(_message.Message):
     DECIDED_MS_FIELD_NUMBER: _ClassVar[int]
     SEED_FIELD_NUMBER: _ClassVar[int]
     ONLY_DECODES_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
     command: int
     raw: bytes
     batch: Batch
@@ -205,7 +228,18 @@ class Start(_message.Message):
     decided_ms: int
     seed: bytes
     only_decodes: bool
-    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., only_decodes: _Optional[bool] = ...) -> None: ...
+    user: User
+    def __init__(self, command: _Optional[int] = ..., raw: _Optional[bytes] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., sample: _Optional[_Union[Sample, _Mapping]] = ..., arguments: _Optional[_Iterable[str]] = ..., typed_arguments: _Optional[str] = ..., caller: _Optional[bytes] = ..., now_ms: _Optional[int] = ..., decided_ms: _Optional[int] = ..., seed: _Optional[bytes] = ..., only_decodes: _Optional[bool] = ..., user: _Optional[_Union[User, _Mapping]] = ...) -> None: ...
+
+class User(_message.Message):
+    __slots__ = ("id", "roles", "claims")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    ROLES_FIELD_NUMBER: _ClassVar[int]
+    CLAIMS_FIELD_NUMBER: _ClassVar[int]
+    id: bytes
+    roles: _containers.RepeatedScalarFieldContainer[str]
+    claims: str
+    def __init__(self, id: _Optional[bytes] = ..., roles: _Optional[_Iterable[str]] = ..., claims: _Optional[str] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("migration", "reverse", "entries", "row_seed")

@@ -17,11 +17,6 @@ import tools.jackson.core.type.TypeReference;
  * brackets is optional, and null if absent. Handlers run in parallel, each on its own thread.
  */
 public final class Application {
-  // Has parameters, results, private commands, migrations and streams.
-  static final int TYPED_PROTOCOL_VERSION = 3;
-  private static final int PROTOCOL_VERSION = 1;
-  // A host that would ignore that an application is atomic refuses this version.
-  private static final int ATOMIC_PROTOCOL_VERSION = 2;
   private static final int EXIT_WITHOUT_HOST = 2;
 
   private final Declaration.Builder declaration = Declaration.newBuilder();
@@ -35,7 +30,7 @@ public final class Application {
 
   /** An application that is not {@link #atomic}. Each write takes effect at once. */
   public Application(String name) {
-    declaration.setVersion(PROTOCOL_VERSION).setName(name);
+    declaration.setName(name);
   }
 
   /**
@@ -45,7 +40,7 @@ public final class Application {
    */
   public static Application atomic(String name) {
     var app = new Application(name);
-    app.declaration.setVersion(ATOMIC_PROTOCOL_VERSION).setAtomic(true);
+    app.declaration.setAtomic(true);
     return app;
   }
 
@@ -215,11 +210,13 @@ public final class Application {
   /** Ends the declaration. */
   Program program(String token) {
     editable().setToken(token).setReadsSamples(true).putAllSchemas(schemas.named());
-    if (declaration.getMigrationsCount() > 0) {
-      declaration.setVersion(TYPED_PROTOCOL_VERSION);
-    }
+    declaration.setVersion(ProtocolVersion.lowestFor(declaration));
     isRunning = true;
     return new Program(declaration.build(), commands, containers, migrations, fallback, memory);
+  }
+
+  Schemas schemas() {
+    return schemas;
   }
 
   Declaration.Builder editable() {
@@ -245,7 +242,13 @@ public final class Application {
 
     /** Keeps the command for timers and other commands. For clients, it does not exist. */
     public Command asPrivate() {
-      editable().setVersion(TYPED_PROTOCOL_VERSION).getCommandsBuilder(index).setIsPrivate(true);
+      editable().getCommandsBuilder(index).setIsPrivate(true);
+      return this;
+    }
+
+    /** Opens the command to visitors from the web, which cannot reach it otherwise. */
+    public Command allow(Allow visitors) {
+      editable().getCommandsBuilder(index).setAllow(visitors.declared());
       return this;
     }
 
@@ -265,11 +268,7 @@ public final class Application {
   private <A, R> Command typed(
       String usage, Class<A> arguments, Type result, Handler.Typed<A, R> handler) {
     var command = new TypedCommand<>(schemas, usage, arguments, result, handler);
-    var declared = command.declared();
-    editable().addCommands(declared);
-    if (declared.getParametersCount() > 0 || !declared.getResultSchema().isEmpty()) {
-      declaration.setVersion(TYPED_PROTOCOL_VERSION);
-    }
+    editable().addCommands(command.declared());
     return add(command);
   }
 

@@ -26,9 +26,11 @@ final class Containers {
   }
 
   <V> EventStream<V> stream(String name, JsonCodec<V> json) {
-    app.editable().setVersion(Application.TYPED_PROTOCOL_VERSION);
     return new EventStream<>(
-        app, declare(name, Kind.STREAM, json), new CheckedCodec<>(name, json.forEvents()));
+        app,
+        declare(name, Kind.STREAM, json),
+        json.type(),
+        new CheckedCodec<>(name, json.forEvents()));
   }
 
   /** Declares a container whose values are not JSON, and returns its index. */

@@ -13,6 +13,7 @@ import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
 import java.util.Random;
 import java.util.UUID;
 
@@ -54,9 +55,20 @@ public final class Context {
     return Instant.ofEpochMilli(run().start().getDecidedMs());
   }
 
-  /** The public key of the client, 32 bytes. */
+  /** The public key of the client, or the id of a visitor from the web. 32 bytes. */
   public byte[] caller() {
     return run().start().getCaller().toByteArray();
+  }
+
+  /** Empty for an anonymous visitor, a timer, and a client with a key of its own. */
+  public Optional<User> user() {
+    var start = run().start();
+    return start.hasUser() ? Optional.of(new User(start.getUser())) : Optional.empty();
+  }
+
+  /** The user. Throws a {@link Refusal} without one. */
+  public User requireUser() {
+    return user().orElseThrow(() -> new Refusal(User.SIGN_IN_FIRST));
   }
 
   /** A {@link java.util.random.RandomGenerator} that draws from {@link #randomBytes}. */

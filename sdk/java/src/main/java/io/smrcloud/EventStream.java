@@ -1,20 +1,34 @@
 package io.smrcloud;
 
+import tools.jackson.databind.JavaType;
+
 /** A sequence of events. Commands append to it, and clients subscribe to it or consume it. */
 public final class EventStream<V> {
   private final Application app;
   private final int container;
+  private final JavaType type;
   private final Codec<V> codec;
 
-  EventStream(Application app, int container, Codec<V> codec) {
+  EventStream(Application app, int container, JavaType type, Codec<V> codec) {
     this.app = app;
     this.container = container;
+    this.type = type;
     this.codec = codec;
   }
 
   /** Lets clients subscribe and consume. */
   public EventStream<V> readable() {
     options().setReadable(true);
+    return this;
+  }
+
+  /**
+   * Lets visitors from the web subscribe, and makes the stream readable.
+   *
+   * @throws IllegalArgumentException if the type of the events has no schema for generated clients
+   */
+  public EventStream<V> allow(Allow visitors) {
+    options().setEventSchema(app.schemas().of(type).toString()).setAllow(visitors.declared());
     return this;
   }
 

@@ -45,6 +45,10 @@ final class JsonCodec<V> implements Codec<V> {
     return new JsonCodec<>(type.getType(), Strictness.OF_RELEASE);
   }
 
+  JavaType type() {
+    return reader.getValueType();
+  }
+
   /** Clients in other languages read events, so their times have no name of a zone. */
   Codec<V> forEvents() {
     return new Events<>(

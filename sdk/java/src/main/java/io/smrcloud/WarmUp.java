@@ -23,7 +23,7 @@ final class WarmUp {
 
   static void run(Declaration declaration, ScheduledExecutorService timer) {
     if (declaration.getContainersList().stream().anyMatch(container -> container.getJson())
-        || declaration.getVersion() >= Application.TYPED_PROTOCOL_VERSION) {
+        || declaration.getVersion() >= ProtocolVersion.TYPED) {
       Codec<Sample> codec = new CheckedCodec<>("warm-up", JsonCodec.of(Sample.class));
       codec.decode(codec.encode(new Sample("text", 1, List.of(0.5))));
     }

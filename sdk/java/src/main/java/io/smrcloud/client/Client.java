@@ -3,11 +3,9 @@ package io.smrcloud.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.smrcloud.internal.Json;
-import java.net.ConnectException;
 import java.net.URI;
 import java.net.URLEncoder;
 import java.net.http.HttpClient;
-import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpHeaders;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
@@ -37,7 +35,7 @@ public final class Client {
   private static final String RECEIPT = "Idempotency-Receipt";
 
   private final URI gateway;
-  private final HttpClient http;
+  private final Transport transport;
   // Of answers under keys that this client has made up. Each request returns the latest one.
   private final Deque<String> receipts = new ConcurrentLinkedDeque<>();
 
@@ -54,8 +52,23 @@ public final class Client {
 
   /** A client with the caller's settings for TLS and proxies. */
   public Client(URI gateway, HttpClient http) {
-    this.http = http;
+    this(gateway, new Transport(http));
+  }
+
+  private Client(URI gateway, Transport transport) {
+    this.transport = transport;
     this.gateway = URI.create(gateway.toString().replaceFirst("/+$", ""));
+  }
+
+  /**
+   * A client that shares these connections, and sends a user's access token or an API key. A public
+   * gateway serves {@link #invoke} and {@link #subscribe}.
+   *
+   * @throws IllegalArgumentException if the token is malformed, or would leave this machine without
+   *     https
+   */
+  public Client withToken(String token) {
+    return new Client(gateway, transport.withToken(gateway, token));
   }
 
   /** Calls a verb with its arguments, and returns the reply as text. */
@@ -131,7 +144,7 @@ public final class Client {
   /** Subscribes with another limit for the time without a connection. */
   public Subscription subscribe(String stream, String from, Duration deadline)
       throws InterruptedException {
-    return new Subscription(http, urlOf(stream), from, deadline);
+    return new Subscription(transport, urlOf(stream), from, deadline);
   }
 
   /**
@@ -146,7 +159,7 @@ public final class Client {
    */
   public void consume(String stream, String consumer, EventHandler handler)
       throws InterruptedException {
-    new Worker(http, urlOf(stream), consumer, 0, handler).run();
+    new Worker(transport, urlOf(stream), consumer, 0, handler).run();
   }
 
   /** Consumes, and sets an event aside after so many failures of the handler. */
@@ -155,7 +168,7 @@ public final class Client {
     if (attempts < 1) {
       throw new IllegalArgumentException("an event needs at least 1 attempt, not " + attempts);
     }
-    new Worker(http, urlOf(stream), consumer, attempts, handler).run();
+    new Worker(transport, urlOf(stream), consumer, attempts, handler).run();
   }
 
   static double retryAfterMs(HttpHeaders headers) {
@@ -191,7 +204,7 @@ public final class Client {
             .POST(upload.publisher());
     Optional.ofNullable(receipts.poll()).ifPresent(receipt -> post.header(RECEIPT, receipt));
     // HttpRequest.timeout would not cover the body of the response.
-    var response = http.sendAsync(post.build(), HttpResponse.BodyHandlers.ofByteArray());
+    var response = transport.send(post, HttpResponse.BodyHandlers.ofByteArray());
     try {
       return response.get(left.plus(GRACE).toMillis(), TimeUnit.MILLISECONDS);
     } catch (ExecutionException failure) {
@@ -210,8 +223,8 @@ public final class Client {
   }
 
   private CallException unanswered(Throwable cause, String key) {
-    if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
-      String message = "cannot connect to " + gateway + "; start `smrcloud gateway`";
+    if (Transport.neverConnected(cause)) {
+      String message = "cannot connect to " + gateway + "; " + Transport.advice(cause);
       return new CallException(Code.UNREACHABLE, message, key, cause);
     }
     String message = "no valid answer from " + gateway + "; the command may have run";
@@ -241,6 +254,6 @@ public final class Client {
   private static CallException failure(String code, String message, String key) {
     return code.equals("refused")
         ? new RefusedException(new Reply(("error: " + message).getBytes(UTF_8)), key)
-        : new CallException(Code.named(code), message, key, null);
+        : new CallException(code, message, key);
   }
 }

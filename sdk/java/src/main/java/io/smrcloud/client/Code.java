@@ -6,7 +6,7 @@ public enum Code {
   REFUSED,
   /** The request is malformed, or has a wrong argument. */
   INVALID,
-  /** The request is not allowed. */
+  /** The request is not allowed, or lacks a valid token. */
   FORBIDDEN,
   /** The gateway has no such path, or the application no such verb. */
   NOT_FOUND,
@@ -16,7 +16,7 @@ public enum Code {
   KEY_REUSED,
   /** The application failed at the command. Its earlier writes stay. */
   FAULT,
-  /** There was no room for the command. It did not run. */
+  /** There was no room for the command, or the caller has exceeded a limit. It did not run. */
   BUSY,
   /** The deadline passed. The command did not run. */
   EXPIRED,
@@ -28,7 +28,7 @@ public enum Code {
   static Code named(String name) {
     return switch (name) {
       case "invalid" -> INVALID;
-      case "forbidden" -> FORBIDDEN;
+      case "forbidden", "unauthorized" -> FORBIDDEN;
       case "not_found" -> NOT_FOUND;
       case "too_large" -> TOO_LARGE;
       case "key_reused" -> KEY_REUSED;

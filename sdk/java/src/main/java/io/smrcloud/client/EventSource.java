@@ -6,7 +6,6 @@ import java.io.ByteArrayOutputStream;
 import java.io.EOFException;
 import java.io.IOException;
 import java.net.URI;
-import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.ByteBuffer;
@@ -36,8 +35,8 @@ final class EventSource implements AutoCloseable {
   private int messageBytes;
   private volatile double retryAfterMs;
 
-  EventSource(HttpClient http, URI target) {
-    var exchange = http.sendAsync(HttpRequest.newBuilder(target).build(), this::subscriber);
+  EventSource(Transport transport, URI target) {
+    var exchange = transport.send(HttpRequest.newBuilder(target), this::subscriber);
     exchange.whenComplete(
         (ended, failure) ->
             arrivals.add(failure == null ? ended.body() : StreamException.broken(failure)));

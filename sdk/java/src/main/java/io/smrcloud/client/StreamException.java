@@ -1,8 +1,6 @@
 package io.smrcloud.client;
 
 import io.smrcloud.internal.Json;
-import java.net.ConnectException;
-import java.net.http.HttpConnectTimeoutException;
 import java.util.Set;
 import java.util.concurrent.CompletionException;
 import tools.jackson.core.JacksonException;
@@ -12,7 +10,8 @@ import tools.jackson.databind.JsonNode;
 public final class StreamException extends RuntimeException {
   private static final long serialVersionUID = 1;
   private static final Set<String> LASTING =
-      Set.of("no_stream", "trimmed", "diverged", "forbidden", "invalid", "not_found");
+      Set.of(
+          "no_stream", "trimmed", "diverged", "unauthorized", "forbidden", "invalid", "not_found");
 
   private final String code;
 
@@ -44,8 +43,9 @@ public final class StreamException extends RuntimeException {
 
   static StreamException broken(Throwable failure) {
     Throwable cause = failure instanceof CompletionException ? failure.getCause() : failure;
-    if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
-      return new StreamException("unreachable", "cannot connect; start `smrcloud gateway`", cause);
+    if (Transport.neverConnected(cause)) {
+      return new StreamException(
+          "unreachable", "cannot connect; " + Transport.advice(cause), cause);
     }
     return new StreamException("unknown", "no valid answer from the gateway: " + cause, cause);
   }

@@ -1,7 +1,6 @@
 package io.smrcloud.client;
 
 import java.net.URI;
-import java.net.http.HttpClient;
 import java.time.Duration;
 import java.util.Iterator;
 import java.util.Objects;
@@ -25,7 +24,7 @@ public final class Subscription implements Iterable<Event>, AutoCloseable {
   // Three times the interval of the gateway's comments.
   private static final Duration MAX_SILENCE = Duration.ofSeconds(45);
 
-  private final HttpClient http;
+  private final Transport transport;
   private final String stream;
   private final Duration deadline;
   private final CountDownLatch closed = new CountDownLatch(1);
@@ -34,9 +33,9 @@ public final class Subscription implements Iterable<Event>, AutoCloseable {
   // Precedes the next attempt to connect. It grows until a connection has carried a message.
   private long pauseMs;
 
-  Subscription(HttpClient http, String stream, String from, Duration deadline)
+  Subscription(Transport transport, String stream, String from, Duration deadline)
       throws InterruptedException {
-    this.http = http;
+    this.transport = transport;
     this.stream = stream;
     this.deadline = deadline;
     cursor = from;
@@ -112,7 +111,8 @@ public final class Subscription implements Iterable<Event>, AutoCloseable {
     long begin = System.nanoTime();
     for (long waitMs = pauseMs; !closed.await(waitMs, TimeUnit.MILLISECONDS); ) {
       pauseMs = Math.min(Math.max(2 * pauseMs, Client.FIRST_PAUSE_MS), Client.MAX_PAUSE_MS);
-      var attempt = new EventSource(http, URI.create(stream + "?from=" + Client.escape(cursor)));
+      var attempt =
+          new EventSource(transport, URI.create(stream + "?from=" + Client.escape(cursor)));
       try {
         open(attempt, deadline.minusNanos(System.nanoTime() - begin));
         return;

@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.smrcloud.internal.Json;
 import java.net.URI;
-import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.Optional;
@@ -37,7 +36,7 @@ final class Worker {
   private static final int OK = 200;
 
   private final String id = UUID.randomUUID().toString();
-  private final HttpClient http;
+  private final Transport transport;
   private final String stream;
   private final String consumer;
   private final int attempts;
@@ -48,8 +47,8 @@ final class Worker {
   private volatile boolean isHeld;
 
   /** Takes the URLs of stream and consumer. With 0 attempts, it repeats the handler for ever. */
-  Worker(HttpClient http, String stream, String consumer, int attempts, EventHandler handler) {
-    this.http = http;
+  Worker(Transport transport, String stream, String consumer, int attempts, EventHandler handler) {
+    this.transport = transport;
     this.stream = stream;
     this.consumer = stream + "/consumers/" + Client.escape(consumer);
     this.attempts = attempts;
@@ -159,7 +158,8 @@ final class Worker {
   }
 
   private Void deliver(Lease lease) throws InterruptedException {
-    try (var events = new Subscription(http, stream, lease.cursor(), Request.DEFAULT_DEADLINE)) {
+    try (var events =
+        new Subscription(transport, stream, lease.cursor(), Request.DEFAULT_DEADLINE)) {
       boolean mayRepeat = true;
       for (Event event : events) {
         ObjectNode request = request(lease, event);
@@ -272,12 +272,11 @@ final class Worker {
    * Ignores interrupts, so a worker that stops still acknowledges the event that it has handled.
    */
   private <A> A post(String verb, ObjectNode body, long timeoutMs, Function<JsonNode, A> reader) {
-    HttpRequest post =
+    HttpRequest.Builder post =
         HttpRequest.newBuilder(URI.create(consumer + "/" + verb))
             .header("Content-Type", "application/json")
-            .POST(HttpRequest.BodyPublishers.ofString(body.toString()))
-            .build();
-    var exchange = http.sendAsync(post, HttpResponse.BodyHandlers.ofString(UTF_8));
+            .POST(HttpRequest.BodyPublishers.ofString(body.toString()));
+    var exchange = transport.send(post, HttpResponse.BodyHandlers.ofString(UTF_8));
     try {
       var response = exchange.copy().orTimeout(timeoutMs, TimeUnit.MILLISECONDS).join();
       if (response.statusCode() != OK) {

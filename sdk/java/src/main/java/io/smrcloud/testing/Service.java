@@ -141,6 +141,22 @@ public final class Service implements AutoCloseable {
     exchange("!as " + client);
   }
 
+  /** Later commands come from this user, so {@code allow} applies. Returns the user's id. */
+  public byte[] asUser(String name, String... roles) {
+    return asUser(name, List.of(roles), Map.of());
+  }
+
+  /** The same for a user with claims. */
+  public byte[] asUser(String name, List<String> roles, Map<String, ?> claims) {
+    var user = Map.of("name", name, "roles", roles, "claims", claims);
+    return asVisitor("!user " + Json.arguments(user));
+  }
+
+  /** Later commands come from this visitor without a login, 0 to 255. Returns their caller. */
+  public byte[] asAnonymous(int visitor) {
+    return asVisitor("!anonymous " + visitor);
+  }
+
   /** Takes a checkpoint, and restores it in new processes. */
   public void restore() {
     exchange("!restore");
@@ -183,6 +199,10 @@ public final class Service implements AutoCloseable {
     } finally {
       process.destroyForcibly();
     }
+  }
+
+  private byte[] asVisitor(String line) {
+    return HexFormat.of().parseHex(report(line).required("caller").asString());
   }
 
   private <E> List<E> takeEvents(String stream, ObjectReader reader) {

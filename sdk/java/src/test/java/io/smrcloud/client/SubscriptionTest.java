@@ -53,7 +53,7 @@ class SubscriptionTest {
 
   @Test
   void silenceBreaksAConnection() throws Exception {
-    try (var source = new EventSource(HttpClient.newHttpClient(), url)) {
+    try (var source = new EventSource(new Transport(HttpClient.newHttpClient()), url)) {
       source.next(Duration.ofMinutes(1));
       source.next(Duration.ofMinutes(1));
       var failure = assertThrows(StreamException.class, () -> source.next(Duration.ofMillis(1)));

@@ -25,7 +25,8 @@ public final class Caller {
   }
 
   private static String call(String... words) throws InterruptedException {
-    var client = CLIENTS.computeIfAbsent(URI.create(words[0]), Client::new);
+    var plain = CLIENTS.computeIfAbsent(URI.create(words[0]), Client::new);
+    var client = words.length > 4 ? plain.withToken(words[4]) : plain;
     var deadline = Duration.ofMillis(Long.parseLong(words[1]));
     String value = "x".repeat(Integer.parseInt(words[2]));
     String form = words.length > 3 ? words[3] : "words";
@@ -39,7 +40,10 @@ public final class Caller {
     } catch (RefusedException refusal) {
       return "refused: " + refusal.getMessage();
     } catch (CallException failure) {
-      return failure.code().name().toLowerCase(Locale.ROOT);
+      return switch (failure.code()) {
+        case FORBIDDEN -> failure.exactCode();
+        default -> failure.code().name().toLowerCase(Locale.ROOT);
+      };
     }
   }
 }

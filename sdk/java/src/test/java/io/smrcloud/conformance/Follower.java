@@ -43,7 +43,8 @@ public final class Follower {
   }
 
   private static void follow(String... words) {
-    var client = new Client(URI.create(words[1]));
+    var plain = new Client(URI.create(words[1]));
+    var client = words.length > 5 ? plain.withToken(words[5]) : plain;
     int number = Integer.parseInt(words[2]);
     try {
       if (words[0].equals("subscribe")) {

@@ -1,0 +1,9 @@
+// A program that opens to the web only the part that $EXPOSED names.
+
+import { Application } from "smrcloud";
+
+const options = (part: string) => (process.env.EXPOSED === part ? { allow: "users" as const } : {});
+const app = new Application("exposing", { atomic: true });
+app.command("sell", options("command"), () => "ok");
+app.stream("sales", options("stream"));
+await app.run();
