@@ -41,7 +41,7 @@ impl Call {
 pub struct Scope {
     /// As [`Call::verb`].
     pub verb: String,
-    /// Only those of this client.
+    /// Only those of this [party](ClientId::party).
     pub caller: Option<ClientId>,
     /// Only those with this [`Call::command`].
     pub command: Option<Digest>,
@@ -52,7 +52,7 @@ impl Scope {
     #[must_use]
     pub fn covers(&self, caller: ClientId, command: &[u8]) -> bool {
         self.verb == verb_of(command)
-            && self.caller.is_none_or(|only| only == caller)
+            && self.caller.is_none_or(|only| only == caller.party())
             && self.command.is_none_or(|only| only == digest_of(command))
             && stream::Request::of(command).is_none()
             && delivery::Request::of(command).is_none()

@@ -19,8 +19,8 @@
 //! the lowest number that the service still answers.
 
 mod contacts;
-pub mod envelopes;
-mod event;
+mod envelopes;
+pub mod event;
 mod exchange;
 mod keyed;
 mod pushes;

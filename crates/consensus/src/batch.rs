@@ -224,7 +224,9 @@ impl Batch {
                 claims.extend(request.call.envelope_claims());
             }
         }
-        let _ = claims.is_empty() || verifier.verify_all(&claims);
+        if !claims.is_empty() && !verifier.verify_all(&claims) {
+            claims.chunks(1).for_each(|claim| _ = verifier.verify_all(claim));
+        }
     }
 }
 

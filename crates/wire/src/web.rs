@@ -25,6 +25,9 @@ use crate::ids::{ServiceId, Timestamp};
 /// Longest time by which [`Envelope::not_after`] may lie ahead, in ms.
 pub const LIFE_MS_MAX: u64 = 300_000;
 
+/// Longest time of an idempotency key that counts as brief, in ms.
+pub const BRIEF_MS_MAX: u64 = 900_000;
+
 /// Longest token of a provider, in bytes.
 pub const TOKEN_BYTES_MAX: usize = 8 << 10;
 
@@ -91,8 +94,10 @@ pub struct Once {
     /// The key.
     pub key: IdempotencyKey,
     /// The service keeps the key at least until this agreed time and [`Envelope::not_after`], for at most
-    /// [a week](crate::idempotency::KEPT_MS_MAX). With `None`, it keeps it for its `idempotency_ms` after
-    /// `not_after`. A repeat is safe if its own `not_after` lies within that time.
+    /// [a week](crate::idempotency::KEPT_MS_MAX). A repeat is safe if its own `not_after` is no later.
+    /// With `None`, a repeat is safe if it is signed within the service's `idempotency_ms`.
+    ///
+    /// An anonymous sender gets at most [`BRIEF_MS_MAX`].
     pub kept_until: Option<Timestamp>,
     /// The command that a **proven** outcome [`freed`](crate::idempotency::freed) has named.
     pub replaces: Option<CommandId>,

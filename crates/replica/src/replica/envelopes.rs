@@ -9,9 +9,9 @@
 
 use smr_app::HostCommand;
 use smr_app::reply_room::ReplyRoom;
-use smr_crypto::PublicKey;
+use smr_crypto::{Digest, PublicKey};
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY};
-use smr_wire::idempotency::{IdempotencyKey, KeyHeader};
+use smr_wire::idempotency::KeyHeader;
 use smr_wire::web::{
     Content, Denial, Envelope, Identity, Once, Reason, Sealed, Sender, Visitor, sign_in_nonce,
 };
@@ -21,18 +21,10 @@ use super::Replica;
 use super::execution::Commands;
 use crate::parameters::version::Version;
 use crate::replies::{Copies, Member, MemberState, Questions};
-use crate::state::idempotency::{Finding, Keyed, Resolution};
+use crate::state::idempotency::{Finding, Keyed, Resolution, Share};
 use crate::state::rights::Right;
 use crate::state::sessions::{Key, Verdict, bytes_of};
-use crate::state::web::{NoLogin, Purpose, Question};
-
-/// Most bytes of a user's idempotency keys.
-const USER_KEYS_BYTES_MAX: u64 = 1 << 20;
-
-/// Browsers without a login cost nothing to make. So their keys have one owner, which no client can be, and
-/// this fraction of `idempotency_bytes_max`.
-const ANONYMOUS: ClientId = ClientId(PublicKey([0; 32]));
-const ANONYMOUS_FRACTION: u64 = 8;
+use crate::state::web::{KeyTerms, NoLogin, Purpose, Question};
 
 /// Most tokens that a slot verifies. The event loop does that.
 const SIGN_INS_MAX: usize = 32;
@@ -75,31 +67,28 @@ impl Replica {
             Verdict::Refused(refusal) => return Some(MemberState::Ended(Outcome::Refused(refusal))),
             Verdict::Repeat => Err(Cause::Resent),
             Verdict::Run => self
-                .check_envelope(client, sealed, question, self.system.time)
+                .check_envelope(client, (sealed, question.digest), self.system.time)
+                .map_err(Cause::Ended)
                 .and_then(|()| self.judge_content(key, &sealed.envelope, deadline, commands)),
         };
-        if judged.is_ok() {
-            self.system.web.running.insert(key, question);
-        }
-        judged.map_err(|cause| commands.lookups.envelopes.push(Unexecuted { key, question, cause })).ok()
+        let unexecuted = |cause| commands.lookups.envelopes.push(Unexecuted { key, question, cause });
+        let (state, share) = judged.map_err(unexecuted).ok()?;
+        self.system.web.running.insert(key, (question, share));
+        Some(state)
     }
 
     fn check_envelope(
         &self,
         client: ClientId,
-        sealed: &Sealed,
-        question: Question,
+        sealed: (&Sealed, Digest),
         now: Timestamp,
-    ) -> Result<(), Cause> {
+    ) -> Result<(), Outcome> {
         match self.system.rights.of(client) {
-            None => Err(Cause::fault(NO_RIGHTS)),
-            Some(Right::Read) if sealed.envelope.sender != Sender::Client => Err(Cause::fault(READS_ONLY)),
-            Some(_) => Ok(self.system.web.check(
-                (sealed, question.digest),
-                self.service,
-                now,
-                &self.local.verifier,
-            )?),
+            None => Err(Outcome::Fault(NO_RIGHTS.into())),
+            Some(Right::Read) if sealed.0.envelope.sender != Sender::Client => {
+                Err(Outcome::Fault(READS_ONLY.into()))
+            }
+            Some(_) => Ok(self.system.web.check(sealed, self.service, now, &self.local.verifier)?),
         }
     }
 
@@ -109,7 +98,7 @@ impl Replica {
         envelope: &Envelope,
         deadline: Option<Timestamp>,
         commands: &mut Commands,
-    ) -> Result<MemberState, Cause> {
+    ) -> Result<(MemberState, Option<Share>), Cause> {
         match (&envelope.content, envelope.sender) {
             (Content::Call { once, command }, _) => {
                 return self.judge_call(key, envelope, (once.as_ref(), command), deadline, commands);
@@ -155,7 +144,7 @@ impl Replica {
         (once, command): (Option<&Once>, &[u8]),
         deadline: Option<Timestamp>,
         commands: &mut Commands,
-    ) -> Result<MemberState, Cause> {
+    ) -> Result<(MemberState, Option<Share>), Cause> {
         let visitor = self.system.web.visitor(envelope.sender, self.system.time)?;
         let not_after = visitor.is_some().then_some(envelope.not_after);
         let right = match (&visitor, once) {
@@ -167,51 +156,43 @@ impl Replica {
             return Err(Cause::Ended(Outcome::Refused(Refusal::TooLarge)));
         }
         if deadline.is_some_and(|deadline| deadline <= self.system.time) {
-            return Err(Cause::fault(EXPIRED));
+            return Err(Cause::Ended(Outcome::Fault(EXPIRED.into())));
         }
+        let (now, mut share) = (self.system.time, None);
         if let Some(once) = once.filter(|_| right != Some(Right::Relay)) {
-            let keyed = self.free_key((client, about), visitor.as_ref(), once, command)?;
-            self.system.idempotency.begin(keyed, self.kept_ms(once, not_after), &self.config);
+            let terms = match &visitor {
+                Some(it) => {
+                    KeyTerms::of_visitor(&it.identity, (once, envelope.not_after), now, &self.config)?
+                }
+                None => KeyTerms::of_client(client, once, now, &self.config),
+            };
+            self.take_idempotency_key(about, &terms, once.replaces, command)?;
+            share = terms.share;
         }
         let deadline = deadline.into_iter().chain(not_after).min();
-        Ok(self.run(self.host_command(client, visitor, command), deadline, right, commands))
+        Ok((self.run(self.host_command(client, visitor, command), deadline, right, commands), share))
     }
 
-    /// The idempotency key of a call, if it is new and has room.
-    fn free_key(
-        &self,
-        (client, about): Key,
-        visitor: Option<&Visitor>,
-        once: &Once,
+    /// Fails unless the key is new and has room.
+    fn take_idempotency_key(
+        &mut self,
+        about: CommandId,
+        &KeyTerms { owner, key, kept_ms, share }: &KeyTerms,
+        replaces: Option<CommandId>,
         command: &[u8],
-    ) -> Result<Keyed, Cause> {
-        let (owner, key, bytes_max) = match visitor.map(|visitor| &visitor.identity) {
-            None => (client, once.key, None),
-            Some(Identity::Anonymous(browser)) => {
-                let bytes_max = self.config.idempotency_bytes_max / ANONYMOUS_FRACTION;
-                (ANONYMOUS, IdempotencyKey::of(&encode(&(browser, once.key))), Some(bytes_max))
-            }
-            Some(holder @ Identity::ApiKey(_)) => (holder.id(), once.key, None),
-            Some(user) => (user.id(), once.key, Some(USER_KEYS_BYTES_MAX)),
-        };
-        let (keys, mut header) = (&self.system.idempotency, KeyHeader::new(key, 0));
-        header.replaces = once.replaces.unwrap_or(header.replaces);
-        let keyed = Keyed::new(owner, about, key, command);
-        let finding = match keys.find(owner, &header, self.system.steady_time(), &self.config) {
-            Finding::Free if bytes_max.is_none_or(|max| keys.has_room_within(owner, max, &self.config)) => {
-                return Ok(keyed);
+    ) -> Result<(), Cause> {
+        let (keyed, mut header) = (Keyed::new(owner, about, key, command), KeyHeader::new(key, kept_ms));
+        header.replaces = replaces.unwrap_or(header.replaces);
+        let (now, keys) = (self.system.steady_time(), &mut self.system.idempotency);
+        let finding = match keys.find(owner, &header, now, &self.config) {
+            Finding::Free if share.is_none_or(|share| keys.has_room_within(owner, share)) => {
+                keys.begin(keyed, kept_ms, &self.config);
+                return Ok(());
             }
             Finding::Free => Finding::Full,
             taken => taken,
         };
         Err(Cause::Keyed(Box::new(keyed), finding))
-    }
-
-    /// The key outlasts its envelope, or a gateway could run the command again.
-    fn kept_ms(&self, once: &Once, not_after: Option<Timestamp>) -> u64 {
-        let least = not_after.unwrap_or(self.system.time);
-        let until = once.kept_until.unwrap_or(least.plus_ms(self.config.idempotency_ms));
-        until.max(least).since(self.system.time).max(1)
     }
 
     /// The host lets a visitor reach only what the program exposes. A public gateway is one too.
@@ -231,16 +212,14 @@ impl Replica {
         self.system.rights.of(client) == Some(Right::Relay)
     }
 
-    /// The command for a read without a slot. `None` if only the log can answer, as with each denial.
-    pub(super) fn read_of(&self, client: ClientId, bytes: &[u8]) -> Option<HostCommand> {
-        let Some(sealed) = self.envelope_in(bytes) else {
-            return Some(self.host_command(client, None, bytes));
-        };
+    /// The command for a read without a slot, or its denial. `None` if only the log can answer.
+    pub(super) fn read_of(&self, client: ClientId, bytes: &[u8]) -> Option<Result<HostCommand, Outcome>> {
+        let Some(sealed) = Sealed::of(bytes) else { return Some(Ok(self.host_command(client, None, bytes))) };
         let (envelope, now) = (&sealed.envelope, self.clock.max(self.system.time));
-        let (command, question) =
-            (envelope.plain_read()?, Question { digest: envelope.digest(), wants_proof: false });
-        self.check_envelope(client, &sealed, question, now).ok()?;
-        Some(self.host_command(client, self.system.web.visitor(envelope.sender, now).ok()?, command))
+        let command = envelope.plain_read().filter(|_| self.system.version >= Version::V0_4_0)?;
+        let checked = self.check_envelope(client, (&sealed, envelope.digest()), now);
+        let visitor = checked.and_then(|()| Ok(self.system.web.visitor(envelope.sender, now)?));
+        Some(visitor.map(|visitor| self.host_command(client, visitor, command)))
     }
 
     /// Adds the replies to the envelopes of a slot that did not run, after [`Replica::end_keys`]. Returns the
@@ -255,7 +234,7 @@ impl Replica {
         let ran = members.iter().enumerate().filter(|(_, member)| member.ran.is_some());
         let running = &mut self.system.web.running;
         let mut questions: Questions = ran
-            .filter_map(|(index, member)| Some((index, running.remove(&(member.client, member.about))?)))
+            .filter_map(|(index, member)| Some((index, running.remove(&(member.client, member.about))?.0)))
             .collect();
         let mut room = ReplyRoom::new(self.config.slot_reply_bytes_max.into());
         for Unexecuted { key: key @ (client, about), question, cause } in envelopes {
@@ -297,12 +276,6 @@ impl Replica {
 impl Unexecuted {
     pub(super) fn lacks_room(&self) -> bool {
         matches!(self.cause, Cause::Keyed(_, Finding::Full))
-    }
-}
-
-impl Cause {
-    fn fault(text: &str) -> Cause {
-        Cause::Ended(Outcome::Fault(text.into()))
     }
 }
 

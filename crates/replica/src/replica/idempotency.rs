@@ -104,6 +104,9 @@ impl Replica {
         let mut all = Vec::new();
         for member in members.iter().filter(|member| member.ran.is_some()) {
             let joined = self.system.idempotency.end(member.about, member.outcome(), now, &self.config);
+            if let Some((_, Some(share))) = self.system.web.running.get(&(member.client, member.about)) {
+                self.system.idempotency.limit_reply(member.about, *share);
+            }
             let finding = Finding::Attempt(member.about);
             all.extend(joined.into_iter().map(|keyed| Lookup { keyed, finding, is_resent: false }));
         }

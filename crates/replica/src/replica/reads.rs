@@ -193,7 +193,7 @@ impl Replica {
     fn read_at_rest(&mut self, round: &mut Round) {
         let allowed = self.take_allowed(round, ReadSource::AtRest);
         let commands: Vec<HostCommand> =
-            allowed.iter().flat_map(|read| self.commands_of(&read.entry)).flatten().collect();
+            allowed.iter().flat_map(|read| self.commands_of(&read.entry)).flatten().flatten().collect();
         if !commands.is_empty() {
             let requests = allowed.into_iter().map(|read| (read.connection, read.entry)).collect();
             self.effects.push(Effect::Read { slot: self.executed, requests, commands });
@@ -217,12 +217,12 @@ impl Replica {
             && call.commands().next().is_some_and(|(session, _)| is_active(session))
             && call.commands().all(|(_, command)| command.bytes.len() <= bytes_max)
             && (*source == ReadSource::Snapshot || !self.is_relay(*client))
-            && self.commands_of(entry).all(|command| command.is_some_and(is_unpaused))
+            && self.commands_of(entry).all(|command| command.is_some_and(|it| it.map_or(true, is_unpaused)))
             && self.has_only_new_keys(*client, call)
     }
 
     /// One for each command. A request that [is allowed](Self::is_allowed) has no `None`.
-    fn commands_of(&self, entry: &Entry) -> impl Iterator<Item = Option<HostCommand>> {
+    fn commands_of(&self, entry: &Entry) -> impl Iterator<Item = Option<Result<HostCommand, Outcome>>> {
         let requests = request_of(entry).into_iter();
         requests.flat_map(|request| request.call.contents().map(|bytes| self.read_of(request.client, bytes)))
     }

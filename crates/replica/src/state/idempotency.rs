@@ -32,6 +32,7 @@ use smr_wire::idempotency::{
 use smr_wire::{ClientId, Outcome, Refusal, Slot, Timestamp};
 
 use self::journal::{Journal, Record};
+pub(crate) use self::usage::Share;
 use self::usage::Usage;
 use crate::parameters::config::Config;
 use crate::state::sections;
@@ -137,11 +138,19 @@ impl IdempotencyKeys {
         recorded.of(client) + self.admitted.of(client) + KEY_BYTES <= left
     }
 
-    /// Whether a visitor stays within `bytes_max`. All of them leave a quarter of the room to the clients.
-    pub(crate) fn has_room_within(&self, owner: ClientId, bytes_max: u64, config: &Config) -> bool {
-        let recorded = self.journal.usage();
-        recorded.of(owner) + self.admitted.of(owner) + KEY_BYTES <= bytes_max
-            && recorded.total() + self.admitted.total() <= config.idempotency_bytes_max / 4 * 3
+    /// Whether a new key of `owner` also stays within its `share`.
+    pub(crate) fn has_room_within(&self, owner: ClientId, share: Share) -> bool {
+        share.takes(owner, KEY_BYTES, [self.journal.usage(), &self.admitted])
+    }
+
+    /// Drops the reply that [`IdempotencyKeys::end`] has just stored, if it exceeds the `share` of its owner.
+    pub(crate) fn limit_reply(&mut self, about: CommandId, share: Share) {
+        let Some(Attempt { name: (owner, _), outcome, .. }) = self.attempts.get_mut(&about) else { return };
+        let bytes = outcome.as_ref().map_or(0, bytes_of);
+        if bytes > SMALL_REPLY_BYTES && !share.takes(*owner, 0, [self.journal.usage(), &self.replies]) {
+            *outcome = None;
+            self.replies.subtract(*owner, bytes);
+        }
     }
 
     /// Whether [`IdempotencyKeys::resolve`] would find a command that has not ended.

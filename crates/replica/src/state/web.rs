@@ -9,6 +9,7 @@
 //! supervisor can install a key.
 
 mod json;
+mod key_terms;
 mod logins;
 mod policy;
 mod provider_keys;
@@ -26,6 +27,7 @@ use smr_crypto::{Claim, Digest, PublicKey, Verifier};
 use smr_wire::web::{Content, Denial, Identity, LIFE_MS_MAX, Reason, Sealed, Sender, Standing, Visitor};
 use smr_wire::{ServiceId, Timestamp};
 
+pub(crate) use self::key_terms::KeyTerms;
 use self::logins::Login;
 pub(crate) use self::logins::Logins;
 pub use self::policy::{ApiKey, BadPolicy, ISSUERS_MAX, Issuer, LOGIN_MS_MAX, POLICY_BYTES_MAX, Policy};
@@ -33,6 +35,7 @@ use self::provider_keys::Reports;
 pub use self::provider_keys::{KeyReport, ProviderKey};
 pub(crate) use self::token::Purpose;
 use self::token::{BadToken, Token};
+use crate::state::idempotency::Share;
 use crate::state::sessions::Key;
 
 /// Time after which a provider has published the key of a token that it has issued, in ms. It covers the
@@ -49,8 +52,8 @@ pub struct Web {
     reports: BTreeMap<String, Reports>,
     /// Earlier tokens give no login.
     not_before: Timestamp,
-    /// The envelopes whose commands run or wait. Admission adds to it, and never reads it.
-    pub(crate) running: BTreeMap<Key, Question>,
+    /// The envelopes whose commands run or wait, with the room of their keys. Admission never reads it.
+    pub(crate) running: BTreeMap<Key, (Question, Option<Share>)>,
     /// They have sections of their own.
     #[borsh(skip)]
     pub(crate) logins: Logins,

@@ -225,6 +225,21 @@ fn anonymous_callers_share_one_room_for_keys_and_replies_are_signed_only_on_dema
 }
 
 #[test]
+fn large_replies_count_against_their_user_at_once_and_an_anonymous_key_is_brief() {
+    let mut gateway = Gateway::new(Config::default());
+    gateway.bench.reply_bytes = (400 << 10) / user(ANN).before(b"x").len();
+    let repeats = [(ANN, "a"), (ANN, "b"), (ANN, "c"), (BOB, "a")].map(|(user, key)| {
+        let call = gateway.call(user, Some(once(key)), "x");
+        assert_eq!(gateway.denial(&call), None);
+        gateway.denial(&call)
+    });
+    assert_eq!(repeats, [None, None, Some(Reason::Lost), None]);
+    let lasting = Once { kept_until: Some(gateway.bench.clock.plus_ms(3_600_000)), ..once("d") };
+    let (sender, call) = (Sender::Anonymous(key(ANN).public()), gateway.call(ANN, Some(lasting), "x"));
+    assert_eq!(gateway.denial(&Envelope { sender, ..call.envelope }.seal(&key(ANN))), Some(Reason::Invalid));
+}
+
+#[test]
 fn no_fuzzed_envelope_runs_as_a_user() {
     let mut gateway = Gateway::new(Config::default());
     let pay = Content::Call { once: Some(once("a")), command: b"pay".to_vec() };

@@ -15,6 +15,9 @@ pub const FORBIDDEN: &str = "the user has no role that may use this";
 
 const MARK: &[u8] = b"\xffsmrcloud\xff/visitor ";
 
+/// The id of an anonymous visitor begins with so many zero bytes.
+const ANONYMOUS_ZEROS: usize = 8;
+
 /// A caller that reaches only the verbs and streams with an [`Allow`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Visitor {
@@ -61,7 +64,20 @@ impl Identity {
     /// The caller of the visitor's commands. It is a digest, so no client has its private key.
     #[must_use]
     pub fn id(&self) -> ClientId {
-        ClientId(PublicKey(Digest::of_value("SMRCLOUD-VISITOR-V1", self).0))
+        let Digest(mut id) = Digest::of_value("SMRCLOUD-VISITOR-V1", self);
+        if matches!(self, Identity::Anonymous(_)) {
+            id[..ANONYMOUS_ZEROS].fill(0);
+        }
+        ClientId(PublicKey(id))
+    }
+}
+
+impl ClientId {
+    /// The party against which quotas and quarantines count this caller. All anonymous visitors are one,
+    /// because a new key costs them nothing.
+    #[must_use]
+    pub fn party(self) -> ClientId {
+        if self.0.0.starts_with(&[0; ANONYMOUS_ZEROS]) { ClientId(PublicKey([0; 32])) } else { self }
     }
 }
 

@@ -45,6 +45,7 @@ pub(super) struct Snapshots {
 struct Running {
     /// Its request, unless that has gone to the log.
     entry: Option<Entry>,
+    command: HostCommand,
     slot: Slot,
 }
 
@@ -124,20 +125,24 @@ impl Replica {
         self.effects.push(Effect::ReadSnapshot { point, commands });
     }
 
-    fn keyed_commands(&self, entry: &Entry) -> Vec<(Key, HostCommand)> {
-        let all = keys_of(entry).into_iter().zip(self.commands_of(entry));
-        all.filter_map(|(key, command)| Some((key, command?))).collect()
-    }
-
     fn begin_reads(&mut self, entry: &Entry, commands: &mut Vec<(Key, HostCommand)>) {
         let (slot, clock) = (self.executed, self.clock);
-        for (key, command) in self.keyed_commands(entry) {
+        for (key, read) in keys_of(entry).into_iter().zip(Vec::from_iter(self.commands_of(entry))) {
+            let command = match read.expect("the request is allowed") {
+                Ok(command) => command,
+                // In the log, it would take the reads of other users with it.
+                Err(denial) => {
+                    self.answer_read(key, slot, denial);
+                    continue;
+                }
+            };
             if let Some(why) = self.read_quarantines().refusal(command.caller, command.split().1, clock) {
                 self.answer_read(key, slot, Outcome::Fault(why));
             } else if let Some(running) = self.reading.snapshots.running.get_mut(&key) {
                 running.entry = Some(entry.clone());
             } else {
-                self.reading.snapshots.running.insert(key, Running { entry: Some(entry.clone()), slot });
+                let running = Running { entry: Some(entry.clone()), command: command.clone(), slot };
+                self.reading.snapshots.running.insert(key, running);
                 commands.push((key, command));
             }
         }
@@ -146,12 +151,12 @@ impl Replica {
     pub(in crate::replica) fn on_snapshot_read(&mut self, outcomes: Vec<(Key, ReadOutcome)>) {
         for (key, outcome) in outcomes {
             let running = self.reading.snapshots.running.remove(&key);
-            let Some(Running { entry: Some(entry), slot }) = running else { continue };
+            let Some(Running { entry: Some(entry), command, slot }) = running else { continue };
             let outcome = match outcome {
                 Ok(outcome) if !self.is_silent() => outcome_of(outcome, self.system.version),
-                Err(Abandoned::Hangs) => self.condemn_read(key, &entry, Mistake::Hang),
+                Err(Abandoned::Hangs) => self.condemn_read(&command, Mistake::Hang),
                 Err(Abandoned::Lingers) => Outcome::Fault(fault(Mistake::Hang, &[])),
-                Err(Abandoned::Exits) => self.condemn_read(key, &entry, Mistake::Exit),
+                Err(Abandoned::Exits) => self.condemn_read(&command, Mistake::Exit),
                 Err(Abandoned::NeedsLog) => {
                     self.order_running(key, entry);
                     continue;
@@ -184,11 +189,9 @@ impl Replica {
         self.order_read(Read { connection, entry, source: ReadSource::Snapshot });
     }
 
-    fn condemn_read(&mut self, key: Key, entry: &Entry, mistake: Mistake) -> Outcome {
+    fn condemn_read(&mut self, read: &HostCommand, mistake: Mistake) -> Outcome {
         let clock = self.clock;
-        if let Some((_, read)) = self.keyed_commands(entry).into_iter().find(|(it, _)| *it == key) {
-            self.read_quarantines().strike(&Call::of(read.caller, read.split().1), clock);
-        }
+        self.read_quarantines().strike(&Call::of(read.caller, read.split().1), clock);
         Outcome::Fault(fault(mistake, &[]))
     }
 

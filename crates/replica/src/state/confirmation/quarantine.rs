@@ -140,14 +140,33 @@ impl Record {
 }
 
 fn exact(call: &Call) -> Scope {
-    Scope { verb: call.verb.clone(), caller: Some(call.caller), command: Some(call.command) }
+    Scope { verb: call.verb.clone(), caller: Some(call.caller.party()), command: Some(call.command) }
 }
 
 /// The scope of the verb of `call` that keeps what it shares with `scope`.
 fn widened(scope: &Scope, call: &Call) -> Scope {
     Scope {
         verb: call.verb.clone(),
-        caller: scope.caller.filter(|caller| *caller == call.caller),
+        caller: scope.caller.filter(|caller| *caller == call.caller.party()),
         command: scope.command.filter(|command| *command == call.command),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_crypto::PublicKey;
+    use smr_wire::web::Identity;
+
+    use super::*;
+
+    #[test]
+    fn anonymous_culprits_pause_their_verb_for_all_anonymous_visitors_and_for_no_other_caller() {
+        let (mut quarantines, now) = (Quarantines::default(), Timestamp(1));
+        let anonymous = |seed| Identity::Anonymous(PublicKey([seed; 32])).id();
+        (1..9).for_each(|seed| {
+            quarantines.strike(&Call::of(anonymous(seed), format!("find {seed}").as_bytes()), now);
+        });
+        let callers = [anonymous(9), Identity::ApiKey("job".into()).id(), ClientId(PublicKey([1; 32]))];
+        assert_eq!(callers.map(|it| quarantines.refusal(it, b"find x", now).is_some()), [true, false, false]);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::ClientId;
 
 /// No client has an entry with 0.
@@ -33,5 +34,20 @@ impl Usage {
             0 => self.clients.remove(&client),
             left => self.clients.insert(client, left),
         };
+    }
+}
+
+/// A smaller part of the room than a client has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub(crate) struct Share {
+    pub(crate) own_bytes_max: u64,
+    /// Of all owners together.
+    pub(crate) total_bytes_max: u64,
+}
+
+impl Share {
+    pub(super) fn takes(self, owner: ClientId, bytes: u64, [recorded, recent]: [&Usage; 2]) -> bool {
+        recorded.of(owner) + recent.of(owner) + bytes <= self.own_bytes_max
+            && recorded.total + recent.total + bytes <= self.total_bytes_max
     }
 }

@@ -79,6 +79,8 @@ impl Logins {
         }
         own.retain(|number| self.get(*number).visitor.is_some());
         if own.len() >= USER_LOGINS_MAX {
+            // A gateway signs a bearer in again by itself, and such a login is stale at once.
+            own.sort_by_key(|number| self.get(*number).stale);
             self.end(own[0]);
         }
         let last = self.pages.values().next_back().and_then(|page| page.keys().next_back());

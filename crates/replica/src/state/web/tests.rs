@@ -50,7 +50,7 @@ impl Service {
         self.web.report(self.group.keys[member], report, self.now, &self.group);
     }
 
-    fn holds(&self, number: u8) -> bool {
+    fn has_key(&self, number: u8) -> bool {
         self.web.keys(ISSUER, self.now, &self.group).contains(&&keys(&[number])[0])
     }
 }
@@ -61,17 +61,17 @@ fn a_key_holds_while_the_latest_reports_of_two_current_members_have_it() {
     service.report(0, NOW, &[1, 6]);
     assert_eq!(service.sign_in(0, "ann"), Err(Reason::Later));
     service.report(1, NOW, &[1]);
-    assert_eq!((service.sign_in(0, "ann"), service.holds(6)), (Ok(()), false));
+    assert_eq!((service.sign_in(0, "ann"), service.has_key(6)), (Ok(()), false));
 
     let mut replaced = service.clone();
     replaced.group.keys[1] = browser(9);
-    assert!(!replaced.holds(1), "a former member does not count");
-    assert!(!Service { now: NOW.plus_ms(86_400_000), ..service.clone() }.holds(1), "nor does an old report");
+    assert!(!replaced.has_key(1), "a former member does not count");
+    assert!(!Service { now: NOW.plus_ms(86_400_000), ..service.clone() }.has_key(1), "nor does an old report");
 
     service.report(1, NOW.plus_ms(1), &[2]);
     service.report(1, NOW, &[1]);
     service.report(2, NOW.plus_ms(61_000), &[1]);
-    assert!(!service.holds(1), "neither a repeated report counts, nor one from the future");
+    assert!(!service.has_key(1), "neither a repeated report counts, nor one from the future");
     assert!(service.user(0).is_some(), "a login outlasts the key of its token");
     (1..4).for_each(|member| service.report(member, NOW.plus_ms(PUBLISHED_MS + 1), &[2]));
     assert_eq!(service.sign_in(1, "ann"), Err(Reason::Token), "the provider does not have that key");
