@@ -6,7 +6,10 @@ export default defineConfig(globalIgnores(["**/generated"]), js.configs.recommen
   files: ["**/*.ts"],
   extends: [ts.configs.strictTypeChecked, ts.configs.stylisticTypeChecked],
   languageOptions: {
-    parserOptions: { project: ["src/tsconfig.json", "tsconfig.json"], tsconfigRootDir: import.meta.dirname },
+    parserOptions: {
+      project: ["src/tsconfig.json", "src/web/tsconfig.json", "tsconfig.json"],
+      tsconfigRootDir: import.meta.dirname,
+    },
   },
   rules: {
     "@typescript-eslint/no-confusing-void-expression": ["error", { ignoreArrowShorthand: true }],

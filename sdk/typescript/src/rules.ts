@@ -5,7 +5,9 @@ export interface Rules {
   keepsFields: boolean;
 }
 
-const named = process.env.SMRCLOUD_RULES?.split(",") ?? [];
+// A browser has no `process`.
+const env = typeof process === "undefined" ? {} : process.env;
+const named = env.SMRCLOUD_RULES?.split(",") ?? [];
 
 export const RULES: Rules = {
   isDeterministic: named.includes("deterministic"),
@@ -17,4 +19,4 @@ export const RULES: Rules = {
  * In a release made before SMRCloud 0.4.0, a date and a JSON result without a schema are faults. Each later
  * release has `keep-fields`. A client has no host, and no log to replay.
  */
-export const IS_LEGACY_RELEASE = process.env.SMRCLOUD_HOST !== undefined && !RULES.keepsFields;
+export const IS_LEGACY_RELEASE = env.SMRCLOUD_HOST !== undefined && !RULES.keepsFields;
