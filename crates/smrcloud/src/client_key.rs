@@ -31,6 +31,10 @@ impl ClientKey {
         Ok(ClientKey(seed))
     }
 
+    pub(crate) fn from_seed(seed: [u8; 32]) -> ClientKey {
+        ClientKey(seed)
+    }
+
     /// The key in `file`, or a random one without a file.
     pub(crate) fn of(file: Option<&Path>) -> Result<ClientKey, Trouble> {
         file.map_or_else(ClientKey::fresh, ClientKey::read)

@@ -15,6 +15,7 @@ mod bench;
 mod calibrate;
 mod call;
 mod change_words;
+mod client;
 pub(crate) mod command_line;
 mod completion;
 mod console;
@@ -59,6 +60,7 @@ mod scheduled_backup;
 mod scratch_service;
 mod self_test;
 mod serve;
+mod serve_web;
 mod service;
 mod simulate;
 mod size;
@@ -72,7 +74,9 @@ mod trial;
 mod trial_replica;
 mod up;
 mod usage;
+mod users;
 mod watch;
+mod webhooks;
 mod zone;
 
 use std::process::ExitCode;
@@ -167,6 +171,7 @@ verbs! {
         /// Runs each command in two processes, and reports what differs. Commands come from standard input,
         /// one a line. `!pass TIME` lets agreed time pass, `!as N` changes the client, and `!restore`
         /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
+        /// `!user NAME [ROLE...]` and `!anonymous` act as a visitor from the web.
         /// With --interleave, any commands are checked for lost updates and deadlocks.
         Try: trial;
         /// Generate commands for an application, and find its mistakes.
@@ -185,8 +190,14 @@ verbs! {
         ///
         /// The gateway verifies each answer, and its callers trust it. It has no encryption and no access
         /// control of its own, so run it on the machine of its callers. With --etcd, it serves the
-        /// clients of etcd instead; that port may have TLS and client certificates.
+        /// clients of etcd instead; that port may have TLS and client certificates. With --public, it
+        /// serves browsers and the web instead, with users, TLS and limits.
         Gateway: gateway at;
+        /// Write a typed client for web pages.
+        ///
+        /// The file has a method for each command and stream with `allow`, the URL, and the service key. The
+        /// client signs in, signs each call, and verifies each answer.
+        Client: client at;
         /// Print the facts that a client needs about a service, as JSON.
         ///
         /// There is no access control by default. With this file and a connection to one endpoint, a client
@@ -194,7 +205,8 @@ verbs! {
         /// description limits that to some clients.
         ///
         /// `name` is for people. `service` distinguishes services of the same name. `service_key` never
-        /// changes. `endpoints` are addresses, and a client may use any one that answers.
+        /// changes. `endpoints` are addresses, and a client may use any one that answers. At a URL among
+        /// them, it finds the current ones.
         ///
         /// `proofs` are the ways in which the service proves answers to clients. "certified" is a signature
         /// of the service key over the answer itself. "channel" is an answer over an encrypted connection to
@@ -205,6 +217,10 @@ verbs! {
         ///
         /// `call --key FILE` uses this key. The section `[access]` of a description lists public keys.
         Key: key;
+        /// Issue and revoke API keys, and revoke or block users.
+        ///
+        /// The description needs `[web]`. Each change is in force when the command ends.
+        Users: users at;
         /// Print the events of a stream as they happen, verified.
         Watch: watch at;
         /// Post the events of a stream as signed webhooks.
@@ -271,6 +287,8 @@ verbs! {
         Operations: operations at;
         /// List or remove the backups that an offer keeps.
         Backups: backups at;
+        /// Show the webhooks of a service, with their secrets.
+        Webhooks: webhooks at;
         /// List, add or revoke tokens.
         Tokens: tokens at;
         /// Show the core-seconds, memory, state and commands of services.
@@ -284,6 +302,11 @@ verbs! {
         /// Without --places, replicas run on this machine. The first start prints the provider's token. The
         /// services continue when the server ends.
         Serve: serve;
+        /// Serve the URLs of all services of an offer, in one zone.
+        ///
+        /// Run it in two zones, behind the name `*.DOMAIN`. It holds only relay keys, and continues with the
+        /// services that it knows while no server of the offer answers.
+        ServeWeb: serve_web;
         /// List, add or remove customers, and set their quotas.
         Customers: customers at;
         /// Show the room of the places, or drain one.

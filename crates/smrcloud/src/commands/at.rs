@@ -12,10 +12,11 @@ use smr_offer_state::Operation;
 use ureq::http::Method;
 
 use super::{
-    apply, audit, backup, backups, bench, call, consumers, customers, deliver, fleet, gateway, import,
-    operations, places, plan, prices, rescue, restore, tokens, up, usage, watch,
+    apply, audit, backup, backups, bench, call, client, consumers, customers, deliver, fleet, gateway,
+    import, operations, places, plan, prices, rescue, restore, tokens, up, usage, watch, webhooks,
 };
 use crate::administration::{Administration, Anywhere, follow, path, refuse_flags, show, with_fields};
+use crate::client_key::ClientKey;
 use crate::offer::{Offer, Payload};
 use crate::output::{Output, Trouble};
 
@@ -39,6 +40,19 @@ macro_rules! clients {
 clients! {
     call::Call, bench::Bench, gateway::Gateway, import::Import,
     watch::Watch: of, deliver::Deliver: of, consumers::Consumers: of
+}
+
+impl Anywhere for client::Client {
+    fn run_with(mut self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+        let Some(offer) = at.offer() else { return self.run(output) };
+        let hosting = client::Hosting::at(offer, &self.service)?;
+        if self.key.is_none() {
+            At { offer, output }.admit_owner(&self.service)?;
+        }
+        let _descriptor = at.connect(&mut self.service, &mut self.key)?;
+        let key = ClientKey::of(self.key.as_deref())?;
+        self.write(hosting, &key, output)
+    }
 }
 
 /// At an offer, the named method of [`At`] transfers the files of each of these commands.
@@ -76,7 +90,7 @@ macro_rules! only_at_offers {
 
 only_at_offers! {
     operations::Operations, backups::Backups, tokens::Tokens, usage::Usage, audit::Audit,
-    customers::Customers, places::Places, fleet::Fleet, prices::Prices
+    customers::Customers, places::Places, fleet::Fleet, prices::Prices, webhooks::Webhooks
 }
 
 struct At<'a> {
