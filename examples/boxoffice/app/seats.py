@@ -28,10 +28,10 @@ sizes = office.table("sizes", int)
 taken = office.table("taken", int)  # "SHOW/SEAT": the number of the hold
 holds = office.table("holds", Hold)
 numbers = office.counter("numbers")
-changes = office.stream("changes", Change, readable=True)
+changes = office.stream("changes", Change, readable=True, allow="anyone")
 
 
-@office.command
+@office.command(allow=["clerk"])
 def create(ctx: Context, show: Show, size: Seat) -> None:
     """Opens a show with the seats 1 to SIZE."""
     if sizes.get(ctx, show) is not None:
@@ -39,7 +39,7 @@ def create(ctx: Context, show: Show, size: Seat) -> None:
     sizes.put(ctx, show, size)
 
 
-@office.command(reads_only=True)
+@office.command(reads_only=True, allow="anyone")
 def free(ctx: Context, show: Show) -> list[int]:
     """Lists the seats that are neither held nor booked."""
     gone = {int(key.partition("/")[2]) for key, _ in taken.scan(ctx, prefix=f"{show}/")}
