@@ -23,6 +23,8 @@ use crate::invocation::ContactId;
 pub(super) struct AddressBook {
     given: Vec<String>,
     certified: Vec<String>,
+    /// From the URL of the service. They come last, so the limit of contacts cuts them first.
+    hints: Vec<String>,
     /// All replicas in the newest certificate.
     members: Vec<Contact>,
     /// Epoch and time of issue of the newest certificate.
@@ -42,6 +44,7 @@ impl AddressBook {
         let mut book = AddressBook {
             given,
             certified: Vec::new(),
+            hints: Vec::new(),
             members: Vec::new(),
             newest: (Epoch(0), Timestamp(0)),
             reported: Vec::new(),
@@ -55,14 +58,12 @@ impl AddressBook {
 
     /// All contacts, those of the descriptor first.
     pub(super) fn contacts(&self) -> Vec<ContactId> {
-        let all = self.given.iter().chain(&self.certified);
-        all.filter_map(|address| self.names.get(address).copied()).collect()
+        self.addresses().filter_map(|address| self.names.get(address).copied()).collect()
     }
 
     /// Where to look for a contact. Its first address comes last; there is none if it is no longer a contact.
     pub(super) fn routes(&self, contact: ContactId) -> Vec<Route> {
-        let mut all = self.given.iter().chain(&self.certified);
-        let Some(own) = all.find(|address| self.names.get(*address) == Some(&contact)) else {
+        let Some(own) = self.addresses().find(|address| self.names.get(*address) == Some(&contact)) else {
             return Vec::new();
         };
         let at_own = || self.members.iter().find(|member| member.address == *own).map(|member| member.key);
@@ -106,17 +107,19 @@ impl AddressBook {
         key: PublicKey,
         certificate: &EndpointCertificate,
     ) -> bool {
+        let before = self.contacts();
+        // The other hints may all lead to one faulty replica, which would then count as a majority.
+        self.hints.retain(|hint| self.names.get(hint) == Some(&contact));
         let endpoints = &certificate.endpoints;
         let is_known_key = self.keys.insert(contact, key) == Some(key);
         if (endpoints.epoch, endpoints.issued) < self.newest
             || (is_known_key && (endpoints.epoch, endpoints.issued) == self.newest)
         {
-            return false;
+            return self.contacts() != before;
         }
         self.newest = (endpoints.epoch, endpoints.issued);
         self.members.clone_from(&endpoints.contacts);
         self.reported.retain(|(reporter, _)| endpoints.contacts.iter().any(|member| member.key == *reporter));
-        let before = self.contacts();
         // Skip the certified address of a contact that already answered at an address of the descriptor. The
         // latter is known to be reachable from here.
         let given = |key: &PublicKey| {
@@ -131,9 +134,22 @@ impl AddressBook {
         self.contacts() != before
     }
 
+    /// Replaces the hints. The previous ones stay if the URL has not answered.
+    pub(super) fn suggest(&mut self, hints: Vec<String>) {
+        if !hints.is_empty() {
+            self.hints = hints;
+            self.name_all();
+        }
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = &String> {
+        let known = || self.given.iter().chain(&self.certified);
+        known().chain(self.hints.iter().filter(move |hint| known().all(|address| address != *hint)))
+    }
+
     /// Gives an id to each new address in use, and forgets addresses out of use.
     fn name_all(&mut self) {
-        let used: Vec<&String> = self.given.iter().chain(&self.certified).collect();
+        let used: Vec<&String> = self.given.iter().chain(&self.certified).chain(&self.hints).collect();
         self.names.retain(|address, _| used.contains(&address));
         for address in used {
             if !self.names.contains_key(address) {
@@ -191,6 +207,16 @@ mod tests {
         assert_eq!(addresses(&book, 3), ["d:1"]);
         assert_eq!(book.hear(ContactId(0), vec![contact(2, "c:3")]), [ContactId(2)]);
         assert_eq!(addresses(&book, 2), ["c:3", "c:1"], "it moved once more");
+    }
+
+    #[test]
+    fn hints_follow_the_known_addresses_and_replace_only_each_other() {
+        let mut book = book();
+        for hints in [&["x:1"][..], &["b:1", "y:1"], &[]] {
+            book.suggest(hints.iter().map(ToString::to_string).collect());
+        }
+        let all = book.contacts().into_iter().flat_map(|contact| addresses(&book, contact.0));
+        assert_eq!(Vec::from_iter(all), ["a:1", "b:1", "c:1", "d:1", "y:1"]);
     }
 
     #[test]

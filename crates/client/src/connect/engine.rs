@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::Stats;
 use super::book::AddressBook;
 use super::clock::Clock;
+use super::discovery::Discovery;
 use super::link::{Link, Said, Settings, What};
 use crate::config::Config;
 use crate::invocation::{ContactId, Effect, Event, Invocation, Ticket};
@@ -51,6 +52,7 @@ pub(super) struct Engine {
     timer: Option<Timestamp>,
     settings: Settings,
     book: AddressBook,
+    discovery: Discovery,
     links: BTreeMap<ContactId, Link>,
     links_made: u64,
     /// Callers whose calls have not ended.
@@ -69,11 +71,12 @@ pub(super) struct Engine {
 impl Engine {
     pub(super) fn new(
         invocation: Invocation,
-        descriptor: Descriptor,
+        mut descriptor: Descriptor,
         config: &Config,
         proofs: Arc<ServiceProofs>,
         stats: watch::Sender<Stats>,
     ) -> Engine {
+        let discovery = Discovery::take_from(&mut descriptor);
         let settings = Settings {
             service: descriptor.service,
             proofs,
@@ -92,6 +95,7 @@ impl Engine {
             timer: None,
             settings,
             book: AddressBook::new(descriptor.endpoints),
+            discovery,
             links: BTreeMap::new(),
             links_made: 0,
             callers: BTreeMap::new(),
@@ -117,6 +121,10 @@ impl Engine {
                     None => break,
                 },
                 Some(said) = self.said.1.recv() => self.hear(said, &mut events),
+                hints = self.discovery.answer() => {
+                    self.book.suggest(hints);
+                    events.push(Event::Contacts(self.book.contacts()));
+                }
                 () = sleep(pause) => {
                     self.timer = None;
                     events.push(Event::Timer);
@@ -215,18 +223,26 @@ impl Engine {
             What::ReadsDeadlines => events.push(Event::ReadsDeadlines(contact)),
             What::KnowsChannel(channel) => events.push(Event::KnowsChannel { contact, channel }),
             What::Connected(certificate, key) => {
+                self.links.entry(contact).and_modify(|link| link.is_connected = true);
                 self.learn(contact, key, &certificate, events);
                 events.push(Event::Connected(contact, certificate.proof(&self.settings.accepts)));
             }
             What::Certified(certificate, key) => self.learn(contact, key, &certificate, events),
-            What::Ended(why) => {
-                self.links.remove(&contact);
-                events.push(Event::Disconnected { contact, why });
-            }
-            What::Estranged(why) => {
-                self.links.remove(&contact);
+            What::Estranged(why) if !self.discovery.may_help() => {
+                self.unlink(contact);
                 events.push(Event::Estranged { contact, why });
             }
+            What::Ended(why) | What::Estranged(why) => {
+                self.unlink(contact);
+                events.push(Event::Disconnected { contact, why });
+            }
+        }
+    }
+
+    fn unlink(&mut self, contact: ContactId) {
+        let never_connected = self.links.remove(&contact).is_some_and(|link| !link.is_connected);
+        if never_connected && !self.links.values().any(|link| link.is_connected) {
+            self.discovery.ask();
         }
     }
 
@@ -267,7 +283,7 @@ impl Engine {
     fn act(&mut self, effect: Effect, events: &mut Vec<Event>) {
         match effect {
             Effect::Connect(contact) => self.connect(contact, events),
-            Effect::Disconnect(contact) => drop(self.links.remove(&contact)),
+            Effect::Disconnect(contact) => self.unlink(contact),
             Effect::Send { contact, frame } => self.send(contact, frame, events),
             Effect::Arm { at } => self.timer = Some(at),
             Effect::Done { ticket, result } => {

@@ -87,6 +87,8 @@ pub(super) enum What {
 /// A running link. Dropping it ends the connection.
 pub(super) struct Link {
     pub(super) id: u64,
+    /// Whether the engine has got [`What::Connected`].
+    pub(super) is_connected: bool,
     /// `None` once nothing more is sent.
     outbox: Option<mpsc::Sender<ToContact>>,
     is_receiving: Arc<AtomicBool>,
@@ -111,7 +113,7 @@ impl Link {
             let why = format!("{own}: {trouble}");
             says.say(if trouble.is_estrangement() { What::Estranged(why) } else { What::Ended(why) }).await;
         });
-        Link { id, outbox: Some(outbox), is_receiving, task }
+        Link { id, is_connected: false, outbox: Some(outbox), is_receiving, task }
     }
 
     /// Queues `frame` for the contact. Returns false if the link is of no more use.

@@ -439,3 +439,26 @@ async fn under_a_key_that_is_not_the_services_a_call_fails_at_once_and_says_so()
     assert!(failure.to_string().contains("not the service that the descriptor names"), "{failure}");
     assert!(failure.to_string().contains("not signed by the service"), "{failure}");
 }
+
+#[tokio::test]
+async fn a_client_whose_address_is_silent_finds_the_service_at_its_url_and_believes_no_hint() {
+    for (manner, is_answered, deadline_ms) in
+        [(Manner::Honest, true, 30_000), (Manner::Impostor, false, 1000)]
+    {
+        let (_service, current, _tasks) = service(&[manner]).await;
+        let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (silent, web, body) = (bind().await, bind().await, serde_json::to_string(&current).unwrap());
+        let endpoints =
+            vec![silent.local_addr().unwrap().to_string(), format!("http://{}/", web.local_addr().unwrap())];
+        let config = Config { connect_ms: 500, deadline_ms, ..quick() };
+        let client = Client::connect(Descriptor { endpoints, ..current }, key(1), config).unwrap();
+        let answer = async {
+            let (mut stream, _) = web.accept().await.unwrap();
+            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            stream.write_all(response.as_bytes()).await.unwrap();
+            stream
+        };
+        let (called, _open) = tokio::join!(client.call(b"a".to_vec()), answer);
+        assert_eq!(called.is_ok(), is_answered, "{called:?}");
+    }
+}
