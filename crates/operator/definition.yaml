@@ -37,6 +37,9 @@ spec:
             spec:
               type: object
               required: [application]
+              x-kubernetes-validations:
+                - rule: '!has(self.gateway) || has(self.web)'
+                  message: a `gateway` needs `web`
               properties:
                 image:
                   description: Has smrcloud at /program, and the command in its working directory. Another image is a release.
@@ -91,6 +94,18 @@ spec:
                 settings:
                   type: object
                   additionalProperties: {x-kubernetes-preserve-unknown-fields: true}
+                web:
+                  description: The pages that may call the service, and the OpenID provider of their users.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                gateway:
+                  description: Two pods of a public gateway, behind the Service NAME-gateway.
+                  type: object
+                  required: [tls_secret]
+                  properties:
+                    tls_secret: {type: string, minLength: 1, description: A Secret with tls.crt and tls.key.}
+                    service_type: {type: string, enum: [ClusterIP, NodePort, LoadBalancer], default: ClusterIP}
+                    proxies: {type: array, items: {type: string}, description: The addresses or networks of an ingress.}
                 zones:
                   description: Values of topology.kubernetes.io/zone. Without them, all zones with a worker node.
                   type: array

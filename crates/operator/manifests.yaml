@@ -13,12 +13,12 @@ metadata:
   namespace: %namespace%
 rules:
   - {apiGroups: [smrcloud.com], resources: [replicatedservices, replicatedservices/status], verbs: [get, list, patch]}
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, create, patch, delete]}
+  - {apiGroups: [apps], resources: [statefulsets, deployments], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [''], resources: [services], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [''], resources: [persistentvolumeclaims], verbs: [list, create, delete]}
   - {apiGroups: [''], resources: [configmaps], verbs: [get, list, create, patch]}
-  # The one-time tokens of agents. The operator reads no Secret.
+  # The one-time tokens of agents, and the keys of gateways. The operator reads no Secret.
   - {apiGroups: [''], resources: [secrets], verbs: [create, delete]}
   - {apiGroups: [''], resources: [pods], verbs: [get, list, delete]}
   - {apiGroups: [''], resources: [pods/resize], verbs: [get, patch]}

@@ -25,7 +25,9 @@ impl Api {
     /// The objects of all services in the namespace.
     pub(crate) async fn objects(&self) -> Result<Vec<Value>, KubectlError> {
         let (label, value) = MANAGED_BY;
-        self.0.list(&format!("{},configmaps", Footprint::KINDS), &format!("{label}={value}")).await
+        self.0
+            .list(&format!("{},configmaps,deployments", Footprint::KINDS), &format!("{label}={value}"))
+            .await
     }
 
     pub(crate) async fn own_image(&self) -> Result<String, KubectlError> {

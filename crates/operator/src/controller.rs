@@ -16,7 +16,7 @@ use smr_cloud::{Event as Supervised, Home, Supervision};
 use smr_node::clock;
 use smr_plan::ServiceName;
 use tokio::runtime;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, info, info_span, warn};
 
@@ -183,12 +183,19 @@ impl Controller {
     /// Repairs the objects and writes the status, after each list of the resources.
     async fn reconcile(&self) {
         let (mut last_error, mut listed) = (LastError::default(), self.resource.clone());
+        let image = OnceCell::new();
         loop {
             // The change is read before the round, so that a ready resource has its descriptor.
             let (resource, change) = (listed.borrow().clone(), self.change.borrow().clone());
             let (owner, objects) = (&resource.metadata, self.objects.borrow().clone());
-            let round =
-                Round { service: &self.service, api: &self.api, owner, on_event: &|event| self.emit(event) };
+            let round = Round {
+                service: &self.service,
+                api: &self.api,
+                owner,
+                gateway: &resource.spec["gateway"],
+                image: &image,
+                on_event: &|event| self.emit(event),
+            };
             let fault = if resource.is_deleted() { None } else { round.run(&objects).await };
             let next = self.next_status(&resource.status, &change, fault.as_ref());
             if next != resource.status {

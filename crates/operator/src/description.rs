@@ -14,7 +14,7 @@ use crate::resource::Spec;
 use crate::uploads::Uploaded;
 
 /// The sections that a spec may have. Others could name a command, a path or a host for the operator itself.
-const SECTIONS: [&str; 6] = ["application", "wish", "protocol", "scheduler", "access", "settings"];
+const SECTIONS: [&str; 7] = ["application", "wish", "protocol", "scheduler", "access", "settings", "web"];
 
 /// The keys of a spec that each place gets.
 const PLACE_KEYS: [&str; 5] = ["cores", "memory", "storage_class", "storage", "pod"];

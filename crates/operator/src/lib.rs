@@ -18,6 +18,7 @@ mod api;
 mod change;
 mod controller;
 mod description;
+mod gateway;
 mod manifests;
 mod monitor;
 mod objects;

@@ -65,7 +65,7 @@ pub(crate) fn event(owner: &Metadata, event: &Event, now: Timestamp) -> Value {
 }
 
 /// The metadata of an object that disappears with its resource.
-fn owned(owner: &Metadata, name: &str) -> Value {
+pub(crate) fn owned(owner: &Metadata, name: &str) -> Value {
     json!({ "name": name, "labels": { MANAGED_BY.0: MANAGED_BY.1 }, "ownerReferences": [reference(owner)] })
 }
 

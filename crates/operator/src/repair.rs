@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Deserialize;
 use serde_json::Value;
 use smr_cloud::provider::kubernetes::{Footprint, Object};
 use smr_cloud::service::ServiceError;
 use smr_cloud::{Record, RecordStore};
 use smr_wire::ReplicaId;
+use tokio::sync::OnceCell;
 
 use crate::api::Api;
+use crate::gateway::{Gateway, GatewaySpec, Steps};
 use crate::objects;
 use crate::resource::Metadata;
 use crate::service::Service;
@@ -18,6 +21,10 @@ pub(crate) struct Round<'a> {
     pub(crate) service: &'a Service,
     pub(crate) api: &'a Api,
     pub(crate) owner: &'a Metadata,
+    /// That of the spec. The record does not have it.
+    pub(crate) gateway: &'a Value,
+    /// That of the operator, once a gateway has needed it.
+    pub(crate) image: &'a OnceCell<String>,
     pub(crate) on_event: &'a dyn Fn(Event),
 }
 
@@ -25,7 +32,37 @@ impl Round<'_> {
     /// Returns the fault that remains. The `listed` objects may be older than the record, so they only show
     /// whether a round is due. Its steps follow from a new list, under the lock of the service.
     pub(crate) async fn run(&self, listed: &[Value]) -> Option<Fault> {
-        self.try_run(listed).await.unwrap_or_else(|why| Some(Fault::Drifted(why)))
+        let fault = self.try_run(listed).await.unwrap_or_else(|why| Some(Fault::Drifted(why)));
+        fault.or(self.keep_gateway(listed).await.err().map(Fault::Drifted))
+    }
+
+    async fn keep_gateway(&self, listed: &[Value]) -> Result<(), String> {
+        if self.plan_gateway(listed).await? == Steps::default() {
+            return Ok(());
+        }
+        let steps = self.plan_gateway(&self.api.objects().await.map_err(words)?).await?;
+        if !steps.deleted.is_empty() {
+            self.api.0.delete(&steps.deleted).await.map_err(words)?;
+        }
+        if let Some(secret) = steps.secret {
+            self.api.0.create(&[secret]).await.map_err(words)?;
+        }
+        for object in &steps.written {
+            self.write(object).await?;
+        }
+        Ok(())
+    }
+
+    async fn plan_gateway(&self, found: &[Value]) -> Result<Steps, String> {
+        let Some(spec) = &Option::<GatewaySpec>::deserialize(self.gateway).map_err(words)? else {
+            return Ok(Steps::removing(self.owner, found));
+        };
+        let Some(record) = self.service.running().filter(|record| record.blueprint.web.is_some()) else {
+            return Ok(Steps::default());
+        };
+        let image = self.image.get_or_try_init(|| self.api.own_image()).await.map_err(words)?;
+        let relay_seed = *self.service.dir.relay_seed().map_err(words)?;
+        Ok(Gateway { owner: self.owner, spec, blueprint: &record.blueprint, image, relay_seed }.steps(found))
     }
 
     async fn try_run(&self, listed: &[Value]) -> Result<Option<Fault>, String> {

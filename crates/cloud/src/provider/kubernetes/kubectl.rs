@@ -86,7 +86,7 @@ impl Kubectl {
         }
     }
 
-    pub(super) async fn create(&self, objects: &[Value]) -> Result<(), KubectlError> {
+    pub async fn create(&self, objects: &[Value]) -> Result<(), KubectlError> {
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
         self.run(&["create", "--filename=-"], Some(&list)).await.map(drop)
     }
@@ -104,7 +104,7 @@ impl Kubectl {
     }
 
     /// Begins to delete those of the objects that exist. `words` are their `KIND/NAME`, and flags.
-    pub(super) async fn delete(&self, words: &[String]) -> Result<(), KubectlError> {
+    pub async fn delete(&self, words: &[String]) -> Result<(), KubectlError> {
         let all = ["delete", "--ignore-not-found", "--wait=false"].into_iter();
         self.run(&Vec::from_iter(all.chain(words.iter().map(String::as_str))), None).await.map(drop)
     }

@@ -99,3 +99,27 @@ fn extended_a_resource_begins_with_a_backup_under_a_new_key_or_the_same() {
     cluster.until("kubectl get smr/kv -o jsonpath={.status.warnings}", "backup is not used");
     assert_eq!(cluster.run(&format!("{}; smrcloud call kv.json get a", fetch("kv"))), "3");
 }
+
+#[test]
+#[ignore = "needs root and Kubernetes, and takes minutes; .ci/full runs it"]
+fn extended_a_public_gateway_comes_and_goes_with_its_part_of_the_spec() {
+    let cluster = Cluster::up(2, 77);
+    cluster.install_operator();
+    cluster.run(
+        "openssl req -x509 -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt -subj /CN=kv
+         kubectl create secret tls kv-gateway --cert tls.crt --key tls.key",
+    );
+    create(&cluster, "kv", "access: {clients: []}, web: {}, gateway: {tls_secret: kv-gateway}");
+    cluster.await_ready("kv");
+    cluster.run("kubectl rollout status deployment/kv-gateway --timeout 3m");
+    let nodes = "kubectl get pods -l smrcloud.com/gateway=kv --no-headers -o custom-columns=:spec.nodeName";
+    assert_eq!(cluster.run(&format!("{nodes} | sort -u | wc -l")), "2");
+    let gateway = "/api/v1/namespaces/shop/services/https:kv-gateway:https/proxy";
+    cluster.until(&format!("kubectl get --raw {gateway}/v1/descriptor"), "service_key");
+
+    cluster.step("remove the gateway");
+    change(&cluster, "{gateway: null}");
+    cluster.run("kubectl wait --for delete {deployment,service,pdb}/kv-gateway --timeout 1m");
+    let secrets = cluster.run("kubectl get secrets -o name");
+    assert!(secrets.contains("kv-gateway") && !secrets.contains("kv-relay"), "{secrets}");
+}
