@@ -39,7 +39,7 @@ export function Call({ name }: Props) {
             }
           >
             <Code what="the service key" text={descriptor.service_key} />
-            <p class="quiet">Replicas at {descriptor.endpoints.join(", ")}</p>
+            <p class="quiet">Clients find it at {descriptor.endpoints.join(", ")}</p>
             <Command words={["descriptor", name]} />
           </Card>
           <Card

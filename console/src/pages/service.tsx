@@ -53,7 +53,11 @@ export function Service({ name, tab }: { name: string; tab: string }) {
     <>
       <Title
         text={name}
-        note={isLedger && "The state of the offer itself: customers, tokens, operations and usage."}
+        note={
+          isLedger
+            ? "The state of the offer itself: customers, tokens, operations and usage."
+            : details.value?.url && <code>{details.value.url}</code>
+        }
       >
         {service && <Standing service={service} />}
       </Title>

@@ -9,6 +9,7 @@ mod places;
 mod pricing;
 mod queries;
 mod recovery;
+mod sites;
 mod submit;
 mod sweeping;
 
@@ -32,6 +33,7 @@ pub use queries::{
     ListServices, ListTokens, ListUsage, Load, Summary,
 };
 pub use recovery::{GetMark, Mark, NoteBackup, Resume, Resumed};
+pub use sites::{GATEWAY_MS, ListGatewayZones, ListSites, NoteGateway, Publish, TakeSuffix};
 pub use submit::{AddUpload, Cancel, CheckQuota, RemoveBackup, Submit};
 pub use sweeping::{AddLeftover, AddTraces, ListErased, ListLeftovers, Swept};
 
@@ -99,6 +101,11 @@ commands! {
     Swept: Fenced<Swept>,
     Report: Fenced<Report>,
     Finish: Fenced<Finish>,
+    Publish: Fenced<Publish>,
+    TakeSuffix: TakeSuffix,
+    NoteGateway: NoteGateway,
+    ListGatewayZones: ListGatewayZones,
+    ListSites: ListSites,
     CheckQuota: CheckQuota,
     GetMark: GetMark,
     NoteBackup: NoteBackup,

@@ -29,6 +29,9 @@ pub(crate) struct Customer {
     pub(crate) usage: BTreeMap<Name, Days>,
     /// By idempotency key.
     pub(crate) replies: BTreeMap<String, Remembered>,
+    /// Of its host names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) suffix: Option<String>,
 }
 
 /// What the provider grants a customer.
@@ -52,10 +55,12 @@ pub struct Quota {
     pub state_bytes: u64,
 }
 
-/// Each role may do all that the earlier ones may.
+/// From `view` on, each role may do all that the earlier ones may.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
+    /// Only fetches the host names, descriptors, origins and relay keys of all services.
+    Gateway,
     /// Reads status, releases, operations and usage.
     View,
     /// Creates and changes services, and reads their descriptions and logs.
@@ -77,6 +82,21 @@ pub struct Token {
     /// The only services that it reaches. Without them, it reaches all of its customer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub services: Option<BTreeSet<Name>>,
+}
+
+impl Role {
+    /// Whether this role may do all that `other` may.
+    #[must_use]
+    pub fn includes(self, other: Role) -> bool {
+        match other {
+            Role::Gateway => self.spans_customers(),
+            _ => self >= other,
+        }
+    }
+
+    pub(crate) fn spans_customers(self) -> bool {
+        matches!(self, Role::Gateway | Role::Provider)
+    }
 }
 
 impl Token {

@@ -40,7 +40,7 @@ pub use prices::Prices;
 pub use refusal::{Reason, Refusal};
 pub use replicated::Replicated;
 pub use room::{Capacity, Footprint, Place, Room};
-pub use service::{Open, Plan, Promise, Release, Replica, Risk, Service, Spec, State, Status, Stored};
+pub use service::{Open, Plan, Promise, Release, Replica, Risk, Service, Site, Spec, State, Status, Stored};
 pub use state::Ledger;
 pub use usage::{DAY_MS, DAYS_KEPT, Meter, Process, Reading, Usage};
 pub use values::{Name, Sealed, Sha256};

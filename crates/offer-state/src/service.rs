@@ -27,6 +27,16 @@ pub struct Service {
     pub is_created: bool,
     pub status: Option<Status>,
     pub meter: Meter,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<Site>,
+}
+
+/// All that a public gateway needs of a service.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Site {
+    /// A new id at each change.
+    pub revision: u64,
+    pub sealed: Sealed,
 }
 
 /// What a customer has handed in.

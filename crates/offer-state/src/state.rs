@@ -30,6 +30,9 @@ pub struct Ledger {
     pub(crate) leftovers: Leftovers,
     /// By their names.
     pub(crate) servers: BTreeMap<String, Server>,
+    /// Until when each counts as served by a public gateway.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) gateway_zones: BTreeMap<String, u64>,
     pub(crate) lease: Lease,
     tidied_ms: u64,
     /// When the last complete backup of the ledger itself was begun.

@@ -2,6 +2,7 @@
 
 mod backups;
 mod provider;
+mod sites;
 
 use crate::commands::*;
 use crate::*;

@@ -24,10 +24,11 @@ pub(crate) mod tokens;
 mod transfers;
 mod trial_calls;
 mod usage;
+mod web;
 
 use std::sync::Arc;
 
-use smr_offer_state::Role::{Deploy, Own, Provider, View};
+use smr_offer_state::Role::{Deploy, Gateway, Own, Provider, View};
 
 use crate::server::Server;
 use listener::Listener;
@@ -64,6 +65,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The containers and timers of a service, or the entries of a container"
         "GET /v1/services/{service}/clients" Own trial_calls::get_clients
             "The clients that a service lets in now"
+        "GET /v1/services/{service}/webhooks" Own web::list_webhooks
+            "The webhooks of a service, with their secrets"
         "GET /v1/services/{service}/commands" Deploy trial_calls::get_commands
             "The commands that the application declares, as the client of trial calls learns them"
         "POST /v1/services/{service}/call" Deploy trial_calls::call
@@ -108,6 +111,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The prices of cores, memory and state, if the offer has any"
         "PUT /v1/prices" Provider prices::set_prices
             "Sets the prices from now on"
+        "POST /v1/sites" Gateway web::fetch_sites
+            "Notes the zone of a public gateway, and returns what it serves; null if it has that version"
         "GET /v1/fleet" View fleet::get_fleet
             "The places, the services of all customers, and the alerts; only for the customer `provider`"
         "GET /metrics" View fleet::get_metrics

@@ -15,7 +15,9 @@ mod evidence;
 mod follower;
 mod moving;
 mod operations;
+mod publishing;
 mod reporting;
+mod webhooks;
 mod writer;
 
 use std::cell::RefCell;
@@ -32,15 +34,17 @@ use smr_cloud::{Event, Places, Record, RecordStore, ServiceDir, Supervision};
 use smr_offer_state::commands::{Duty, Finish, Load, Store};
 use smr_offer_state::{Name, Open, Service, Trace, Work};
 use tokio::runtime::{self, Handle};
-use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::sync::{Notify, OnceCell, OwnedMutexGuard, watch};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::files::{self, Files};
 use crate::server::{Failure, Server};
-use crate::sweep;
 use crate::term::Term;
+use crate::web::Site;
+use crate::{sites, sweep};
 use moving::Moving;
+use webhooks::Webhooks;
 use writer::Writer;
 
 /// After a failure of the controller itself, such as a ledger or a disk that does not answer.
@@ -73,6 +77,10 @@ struct Controller {
     moving: RefCell<Moving>,
     /// The traces that were last sent to the ledger.
     traces: RefCell<BTreeSet<Trace>>,
+    /// The site that the ledger has.
+    site: RefCell<Option<Site>>,
+    label: OnceCell<String>,
+    webhooks: Webhooks,
 }
 
 /// Runs until the term or the service ends.
@@ -96,12 +104,18 @@ pub(crate) fn spawn(
                 news: Notify::new(),
                 moving: RefCell::default(),
                 traces: RefCell::default(),
+                site: RefCell::new(sites::of(&server, &service)?),
+                label: OnceCell::new(),
+                webhooks: Webhooks::default(),
                 server,
                 turns,
                 service,
                 duties,
             };
-            Box::pin(controller.run()).await
+            tokio::select! {
+                ended = Box::pin(controller.run()) => ended,
+                Err(failure) = Box::pin(controller.run_webhooks()) => Err(failure),
+            }
         };
         runtime.block_on(term.fenced(async {
             if let Err(error) = control.await {

@@ -111,6 +111,11 @@ pub struct Price {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Details {
     pub service: Summary,
+    /// Where browsers call it, if it has `[web]` and the offer has a domain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign_in: Option<crate::web::SignIn>,
     /// Up to 10 s old, unless the query has `now`.
     pub status: Option<Status>,
     /// The current one first.

@@ -23,6 +23,8 @@ pub struct Fleet {
     pub unsaved_since_ms: Option<u64>,
     /// Whether so many machines seem dead that the offer moves no replicas off them.
     pub moves_held: bool,
+    /// The zones with a public gateway. None if the offer has no domain.
+    pub gateway_zones: Option<Vec<String>>,
     pub places: Vec<PlaceRoom>,
     /// The oldest first.
     pub services: Vec<FleetService>,

@@ -12,8 +12,10 @@ use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey};
+use smr_gateway::webhooks::Secret;
 use smr_offer_state::{Name, Reason, Refusal, Sealed};
 use smr_os::files::{self, FileError, Secrecy};
+use smr_plan::Webhook;
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;
 
@@ -79,6 +81,16 @@ impl Key {
     /// As [`Key::trial_client`], but only for tokens with the role `own`.
     pub(crate) fn owner_client(&self, customer: &Name) -> IdentityKey {
         IdentityKey::from_seed(&self.derived(&format!("owner/{customer}")))
+    }
+
+    /// The client that delivers the webhooks of the service with this id.
+    pub(crate) fn webhook_client(&self, service: u64) -> IdentityKey {
+        IdentityKey::from_seed(&self.derived(&format!("webhooks/{service}")))
+    }
+
+    /// Like the `label` of its service, it outlasts a restore. A former receiver cannot sign for the next.
+    pub(crate) fn webhook_secret(&self, label: &str, Webhook { name, url, .. }: &Webhook) -> Secret {
+        Secret::new(self.derived(&format!("webhook/{}", serde_json::json!([label, name, url]))))
     }
 
     /// By which servers recognise each other.

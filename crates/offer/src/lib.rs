@@ -33,12 +33,14 @@ mod planning;
 mod recovery;
 mod redaction;
 mod server;
+mod sites;
 mod start;
 mod sweep;
 mod term;
 mod tolerance;
 mod upkeep;
 mod views;
+pub mod web;
 
 pub use api::listener::Security;
 pub use api::local::Console;

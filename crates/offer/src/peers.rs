@@ -146,7 +146,7 @@ impl Peers {
         Ok(stream)
     }
 
-    fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         self.addresses.lock().expect("no holder panics").clone()
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use smr_cloud::{DeployError, DeployOptions, Home, Record, RecordStore, ServiceDir};
-use smr_offer_state::commands::PlaceUse;
+use smr_offer_state::commands::{ListPlaces, PlaceUse};
 use smr_offer_state::{Plan, Reason, Refusal, Service, Spec};
 use smr_plan::{Blueprint, PlaceKind};
 use tokio::sync::{Notify, Semaphore};
@@ -19,6 +19,8 @@ use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::planning::{self, Unplanned, Wanted};
 use crate::redaction::Redaction;
+use crate::web::Domain;
+use crate::web::own_network::{OwnNetwork, hosts_of};
 
 /// Below the directory of a server: files that no later process needs.
 pub(crate) const SCRATCH_DIR: &str = "scratch";
@@ -34,6 +36,9 @@ pub(crate) struct Server {
     /// The programs of the machines with which a customer's command may begin.
     pub(crate) interpreters: Vec<String>,
     pub(crate) packages: Packages,
+    pub(crate) domain: Option<Domain>,
+    pub(crate) relay_generation: Option<u32>,
+    pub(crate) own_network: OwnNetwork,
     /// Asks for the next heartbeat at once, so that the leader finds a new operation.
     pub(crate) news: Notify,
     pub(crate) contact: Mutex<Contact>,
@@ -99,6 +104,16 @@ impl Server {
 
     pub(crate) fn files_of(&self, service: &Service) -> Result<Option<Files>, Refusal> {
         service.stored.as_ref().map(|stored| self.key.open(&stored.files)).transpose()
+    }
+
+    /// Where the URLs that customers choose may lead.
+    pub(crate) async fn outbound_rules(&self, previous: &[String]) -> Result<Vec<String>, Refusal> {
+        let machines = async {
+            let places = self.ledger.call(ListPlaces { except: None }).await?;
+            let hosts = places.iter().filter_map(planning::definition).flat_map(|place| hosts_of(&place));
+            Ok(hosts.chain(self.peers.addresses()).collect())
+        };
+        self.own_network.rules(machines, previous).await
     }
 
     /// Runs a plan beside few others. The search for places may take seconds, and heartbeats must not wait

@@ -13,6 +13,7 @@ use smr_offer_state::commands::{AddToken, Found, ListPlaces, SetPlaces};
 use smr_offer_state::{DAY_MS, Name, Role};
 use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_plan::{Place, PlaceKind, PlaceName};
+use smr_transport::outbound::Guard;
 use smr_wire::Descriptor;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore};
@@ -30,6 +31,8 @@ use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::recovery::{Backups, restore, resumption};
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
+use crate::web::Domain;
+use crate::web::own_network::OwnNetwork;
 use crate::{api, machine, planning, tolerance, upkeep};
 
 const TOKEN_VALID_MS: u64 = 365 * DAY_MS;
@@ -56,6 +59,12 @@ pub struct Config {
     pub peer_address: Option<SocketAddr>,
     pub interpreters: Vec<String>,
     pub packages: Packages,
+    /// `None`: services get no URLs.
+    pub domain: Option<Domain>,
+    /// A higher one replaces the relay keys of all services.
+    pub relay_generation: Option<u32>,
+    /// The hosts and networks of its own network that the offer calls for customers.
+    pub private_hosts: Vec<String>,
     /// Whether the provider needs another token.
     pub adds_token: bool,
 }
@@ -97,6 +106,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
             "other servers dial --peer-address, so it has to name one address of this machine",
         ));
     }
+    Guard::public_and(&config.private_hosts).map_err(|why| Failure::of(format!("--private-hosts: {why}")))?;
     let listener = Listener::bind(config.listen, config.security).await?;
     let (home, lock) = open(&config.dir)?;
     let this_machine = vec![Place::here(PlaceName::new("this-machine").expect("it is a name"))];
@@ -123,6 +133,9 @@ async fn start(config: Config) -> Result<Started, Failure> {
         peers: Arc::new(Peers::new(key.channel(), blobs.clone())),
         interpreters: config.interpreters,
         packages: config.packages,
+        domain: config.domain,
+        relay_generation: config.relay_generation,
+        own_network: OwnNetwork::new(config.private_hosts, &[config.listen.ip(), peer_address.ip()]),
         news: Notify::new(),
         machines: Machines::new(config.grace),
         planners: Arc::new(Semaphore::new(PLANNERS)),

@@ -1,7 +1,7 @@
 //! Makes a service from a backup.
 
 use futures_util::future::{Either, select};
-use smr_cloud::restore::{Backup, restore};
+use smr_cloud::restore::{Backup, RestoredUsers, restore};
 use smr_cloud::{DeployOptions, ProgramSource, Progress};
 use smr_plan::Blueprint;
 
@@ -23,6 +23,25 @@ impl Restore<'_> {
     /// The original still runs, the passphrase is wrong, or it was cancelled. Nothing is left then.
     pub async fn begin(self, service: &Service<'_>) -> Result<DeployOptions, Error> {
         let &Service { home, provider, options, follower, .. } = service;
+        let RestoredUsers { mut users, may_be_outdated, later_web } =
+            RestoredUsers::find(home, self.backup.record(), options).map_err(Error::failed)?;
+        if may_be_outdated && service.customer.is_some() && !users.api_keys.is_empty() {
+            // At an offer, the service is public again at once, and under its previous URL.
+            users.api_keys.clear();
+            let text = "the API keys of the backup are left out, since they may have been revoked; issue new \
+                        ones, and block again the users that were blocked after the backup";
+            follower.progress(Progress::Warning { text: text.to_owned() });
+        } else if may_be_outdated {
+            let text = "API keys and users that were revoked after the backup may be accepted again; check them \
+                        with `smrcloud users list`";
+            follower.progress(Progress::Warning { text: text.to_owned() });
+        }
+        if later_web.is_some_and(|web| web != self.blueprint.web) {
+            let text = "[web] has changed since the backup, so a removed provider or gateway may be accepted \
+                        again; apply the current description";
+            follower.progress(Progress::Warning { text: text.to_owned() });
+        }
+        let options = &DeployOptions { users, ..options.clone() };
         let Some(passphrase) = self.passphrase else {
             for verb in self.backup.paused_verbs() {
                 let text = format!(

@@ -18,6 +18,7 @@ use crate::state::handover::Handover;
 use crate::state::recovery::OpenRecovery;
 use crate::state::refusal::Refusal;
 use crate::state::revision::Revision;
+use crate::state::users::Users;
 
 pub(crate) const RECORD_VERSION: u32 = 1;
 
@@ -32,6 +33,15 @@ pub struct Record {
     /// Of the program that runs, as measured before it shipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fuzzed_cost: Option<ProgramCost>,
+    /// They stay while the blueprint has no `[web]`, so an old description lifts no block.
+    #[serde(default, skip_serializing_if = "Users::is_unused")]
+    pub users: Users,
+    /// The key of the service's own public gateways. `None` without `[web]`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<PublicKey>,
+    /// Each value gives another such key. An offer raises it after a gateway was compromised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay_generation: Option<u32>,
     /// Running replicas that follow earlier clients and settings until they get the new ones.
     #[serde(default, rename = "untold", skip_serializing_if = "BTreeSet::is_empty")]
     pub unconfigured: BTreeSet<ReplicaId>,
@@ -167,6 +177,9 @@ impl Record {
             version: RECORD_VERSION,
             blueprint,
             fuzzed_cost: None,
+            users: Users::default(),
+            relay: None,
+            relay_generation: None,
             unconfigured: BTreeSet::new(),
             lacks_addresses: BTreeSet::new(),
             replicas: Vec::new(),

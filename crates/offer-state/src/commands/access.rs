@@ -84,6 +84,7 @@ impl Command for Found {
             is_created: true,
             status: None,
             meter: Meter::default(),
+            site: None,
         };
         ledger.services.insert(id, service);
         Acting { caller: Caller::Server(Name::provider()), repeatable: None, action: self.token }
@@ -175,13 +176,13 @@ impl Action for AddToken {
 
     fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<Self::Reply, Refusal> {
         let AddToken { name, customer, role, valid_ms, digest, secret } = self;
-        if !caller.manages(&customer) || role > caller.role() {
+        if !caller.manages(&customer) || !caller.role().includes(role) {
             return Err(
                 Reason::Forbidden.because("a new token has the caller's customer, and at most its role")
             );
         }
         ledger.customer(&customer)?;
-        if role == Role::Provider && customer != Name::provider() {
+        if role.spans_customers() && customer != Name::provider() {
             return Err(Reason::Conflict.because("only tokens of the customer `provider` have that role"));
         }
         // A provider that has lost its tokens gets another one from a server.
@@ -211,8 +212,10 @@ impl Action for AddLimitedToken {
 
     fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<Self::Reply, Refusal> {
         let AddLimitedToken(add, services) = self;
-        if add.role == Role::Provider {
-            return Err(Reason::Conflict.because("the role `provider` cannot be limited to services"));
+        if add.role.spans_customers() {
+            return Err(
+                Reason::Conflict.because(format!("the role `{}` cannot be limited to services", add.role))
+            );
         }
         let digest = add.digest.clone();
         let (mut token, secret) = add.act(caller, ledger)?;
@@ -235,9 +238,9 @@ impl Action for RevokeToken {
 
     fn act(self, caller: &Caller, ledger: &mut Ledger) -> Result<(), Refusal> {
         let (RevokeToken(id), count) = (self, ledger.tokens.len());
-        ledger
-            .tokens
-            .retain(|_, it| !(it.id == id && caller.manages(&it.customer) && it.role <= caller.role()));
+        ledger.tokens.retain(|_, it| {
+            !(it.id == id && caller.manages(&it.customer) && caller.role().includes(it.role))
+        });
         let unknown = || Reason::NotFound.because(format!("there is no token {id}"));
         (ledger.tokens.len() < count).then_some(()).ok_or_else(unknown)
     }

@@ -14,6 +14,9 @@ use crate::values::{Name, Sha256};
 
 const SERVICES_MAX: usize = 1000;
 
+/// A service may be stopped because a key has leaked. No log of an earlier release has these requests.
+const REVOCATIONS: [&str; 2] = ["revoke-key", "revoke-user"];
+
 /// Ended operations that each customer keeps.
 const OPERATIONS_KEPT: usize = 100;
 
@@ -94,6 +97,7 @@ impl Action for Submit {
                 is_created: false,
                 status: None,
                 meter: Meter::default(),
+                site: None,
             };
             ledger.services.insert(id, service);
         }
@@ -181,6 +185,7 @@ impl Submit {
             | (Work::Apply { .. } | Work::Start | Work::Rescue(_) | Work::MoveStopped, State::Stopped) => {
                 Ok(())
             }
+            (Work::Request { name, .. }, State::Stopped) if REVOCATIONS.contains(&name.as_str()) => Ok(()),
             (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
             (_, State::Stopped) => Err(format!("{name} is stopped; start it first")),
             (_, State::Running) => Err(format!("{name} runs; stop it first")),

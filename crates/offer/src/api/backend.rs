@@ -14,11 +14,17 @@ use super::reply::internal;
 use crate::documents::{Error, Health};
 use crate::files::internal_name;
 use crate::server::{Server, runs_here};
+use crate::web::Domain;
 
 pub(super) trait Backend: Send + Sync + Sized + 'static {
     fn authenticate(&self, secret: Sha256) -> impl Future<Output = Result<Token, Error>> + Send;
 
     fn health(&self) -> Result<Health, Error>;
+
+    /// That of the services.
+    fn domain(&self) -> Option<&Domain> {
+        None
+    }
 
     /// The service of the path. An audit log gets the `purpose`, followed by the name of the service.
     fn open(call: &Call<Self>, purpose: &str) -> impl Future<Output = Result<Opened, Error>> + Send;
@@ -55,6 +61,10 @@ impl Backend for Server {
             .is_within(Duration::from_millis(LEASE_MS))
             .then_some(Health { leads: contact.leads })
             .ok_or_else(silent)
+    }
+
+    fn domain(&self) -> Option<&Domain> {
+        self.domain.as_ref()
     }
 
     async fn open(call: &Call, purpose: &str) -> Result<Opened, Error> {

@@ -4,7 +4,7 @@ use smr_admin::Request;
 use smr_admin::operations::upgrade::Upgrade;
 use smr_node::monitoring::Exposition;
 use smr_offer_state::commands::{
-    Find, FindOperation, FleetPage, ListFleet, ListPlaces, Submit, are_moves_held,
+    Find, FindOperation, FleetPage, ListFleet, ListGatewayZones, ListPlaces, Submit, are_moves_held,
 };
 use smr_offer_state::{Name, Operation, Reason, Work};
 
@@ -13,6 +13,7 @@ use super::call::Call;
 use super::reply::Json;
 use crate::documents::Error;
 use crate::fleet::{Fleet, OfService};
+use crate::sweep::is_ledger_current;
 
 /// The role `view` is enough, so that a monitor needs no token that can change anything.
 pub(super) async fn get_fleet(call: Call, (): ()) -> Result<Json<Fleet>, Error> {
@@ -28,12 +29,18 @@ pub(super) async fn get_fleet(call: Call, (): ()) -> Result<Json<Fleet>, Error> 
     }
     let places = call.ask(ListPlaces { except: None }).await?;
     let (moves_held, places) = (are_moves_held(&places), places.into_iter().map(room_of).collect());
+    let gateway_zones = match call.server.domain {
+        Some(_) if is_ledger_current(&call.server).await? => Some(call.ask(ListGatewayZones).await?),
+        Some(_) => Some(Vec::new()),
+        None => None,
+    };
     let fleet = Fleet {
         now_ms,
         servers,
         backed_up_ms,
         unsaved_since_ms,
         moves_held,
+        gateway_zones,
         places,
         services,
         alerts: Vec::new(),

@@ -196,6 +196,8 @@ async fn get_service(call: Call, _: Query<DetailsQuery>) -> Result<Versioned<Det
         status: Some(status),
         verbs,
         consumers,
+        url: None,
+        sign_in: None,
     };
     Ok(Versioned(0, details))
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use hyper::body::Incoming;
 use hyper::header::{
-    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderMap, HeaderValue,
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderMap, HeaderValue,
     X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request, StatusCode};
@@ -56,6 +56,12 @@ impl<B: Backend> Router<B> {
 
     async fn answer(&self, request: Request<Incoming>) -> Result<Response, Error> {
         let (head, body) = request.into_parts();
+        let host = head.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+        if self.server.domain().is_some_and(|domain| domain.covers(host)) {
+            // The gateways have a certificate for this name, and must never get a customer's token.
+            let why = "the API and the console need a name outside of --domain, which is for services";
+            return Err(Reason::Forbidden.because(why).into());
+        }
         if let Some(page) = pages::respond(head.uri.path()).filter(|_| head.method.is_safe()) {
             return Ok(page);
         }
@@ -72,7 +78,7 @@ impl<B: Backend> Router<B> {
             };
         };
         let token = self.authenticate(&head.headers).await?;
-        if token.role < route.role {
+        if !token.role.includes(route.role) {
             return Err(Reason::Forbidden
                 .because(format!("this needs the role `{}`, and the token has `{}`", route.role, token.role))
                 .into());

@@ -9,6 +9,8 @@ use super::input::Query;
 use super::replicas::look;
 use super::reply::{Json, Versioned};
 use crate::documents::{Descriptor, DescriptorQuery, Details, DetailsQuery, Error};
+use crate::sites;
+use crate::web::WEBHOOK_RISK;
 
 pub(super) async fn list_services(call: Call, (): ()) -> Result<Json<Vec<Summary>>, Error> {
     Ok(Json(call.reached(call.ask(ListServices { customer: call.customer() }).await?, |it| &it.name)))
@@ -22,8 +24,10 @@ pub(super) async fn get_service(
     if query.now
         && let Some(opened) = Opened::of(&call.server, service.clone())?
     {
-        let status;
+        let mut status;
         (status, verbs, consumers) = look(&opened).await?;
+        let reported = service.status.iter().flat_map(|status| &status.risks);
+        status.risks.extend(reported.filter(|risk| risk.kind == WEBHOOK_RISK).cloned());
         let obstacle = service.status.and_then(|status| status.obstacle);
         service.status = Some(Status { obstacle, ..status });
     }
@@ -33,7 +37,10 @@ pub(super) async fn get_service(
     {
         status.risks.push(risk);
     }
+    let site = sites::of(&call.server, &service)?;
     let details = Details {
+        url: sites::url(&call.server, site.as_ref()),
+        sign_in: site.and_then(|site| site.sign_in),
         service: Summary::of(&service),
         hour: service.meter.hour.intervals(),
         releases: service.stored.map(|stored| stored.releases).unwrap_or_default(),
@@ -49,7 +56,12 @@ pub(super) async fn get_descriptor(
     Query(query): Query<DescriptorQuery>,
 ) -> Result<Json<Descriptor>, Error> {
     let service = call.service().await?;
-    descriptor(service.stored.and_then(|stored| stored.descriptor).filter(|_| service.is_created), &query)
+    let url = sites::url(&call.server, sites::of(&call.server, &service)?.as_ref());
+    let mut full = service.stored.and_then(|stored| stored.descriptor).filter(|_| service.is_created);
+    if let Some(endpoints) = full.as_mut().and_then(|full| full["endpoints"].as_array_mut()) {
+        endpoints.extend(url.map(Into::into));
+    }
+    descriptor(full, &query)
 }
 
 /// The part of the `full` descriptor that the query asks for.

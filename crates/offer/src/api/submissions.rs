@@ -13,9 +13,9 @@ use super::call::Call;
 use super::input::{malformed, within};
 use super::reply::{Accepted, Json, Versioned};
 use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Price, Submission};
-use crate::machine;
 use crate::planning::{self, Planned, Wanted};
 use crate::server::builtins;
+use crate::{machine, sites, web};
 
 const FILE_NAME_CHARS_MAX: usize = 200;
 
@@ -99,6 +99,7 @@ async fn planned(
     service: Option<&Service>,
 ) -> Result<(Blueprint, Plan), Error> {
     let (mut blueprint, mut plan) = planned_within(call, submission, service, u64::MAX).await?;
+    sites::admit(&call.server, &blueprint).await?;
     while submission.millicores.is_none()
         && plan.each.millicores > planning::MILLICORES
         && let Ok(name) = plan.name.parse()
@@ -134,7 +135,7 @@ async fn planned_within(
     let created = service.filter(|service| service.is_created);
     let record =
         created.map(|service| call.server.files_of(service)).transpose()?.flatten().map(|files| files.record);
-    let submission = submission.clone();
+    let (submission, has_domain) = (submission.clone(), call.server.domain.is_some());
     let plan = move || {
         let (builtins, file_name) = (
             builtins(),
@@ -155,7 +156,8 @@ async fn planned_within(
         wanted.file_name = file_name.as_deref().unwrap_or(wanted.file_name);
         let planned = planning::plan(&wanted, record.as_ref().map(Record::wanted_blueprint), &places)?;
         let mut plan = shown(&planned, record)?;
-        if let Some(warning) = machine::admit(&planned.blueprint)? {
+        let no_url = (planned.blueprint.web.is_some() && !has_domain).then(|| web::NO_DOMAIN.to_owned());
+        for warning in machine::admit(&planned.blueprint)?.into_iter().chain(no_url) {
             // The command line and the console show these two texts.
             let lines = smr_text::words::wrap(&warning, smr_text::words::WIDTH).join("\n");
             for text in [&mut plan.summary, &mut plan.details] {

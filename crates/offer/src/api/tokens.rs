@@ -52,6 +52,9 @@ pub(super) async fn add_token(call: Call, Json(new): Json<NewToken>) -> Result<J
     let (customer, valid_ms) =
         (new.customer.unwrap_or(call.customer()), new.valid_seconds.unwrap_or(USUAL_SECONDS) * 1000);
     within("the length of services", new.services.as_ref().map(|it| it.len() as u64), &TOKEN_SERVICES)?;
+    if new.role == Role::Gateway {
+        crate::sites::check_ledger(&call.server).await?;
+    }
     let (add, _) = new_token(&call.server.key, new.name, customer, new.role, valid_ms);
     let (token, secret) = match new.services {
         Some(services) => call.act(AddLimitedToken(add, services.into_iter().collect())).await?,

@@ -74,12 +74,12 @@ impl Controller {
 
     /// The work that needs a plan, a file or the state of the service in the ledger.
     async fn execute(&self, service: &Service, open: &Open, on: &Target<'_>) -> Result<Outcome, Failure> {
-        let planned =
+        let mut planned =
             open.plan.as_ref().map(|plan| self.server.key.open::<Blueprint>(&plan.blueprint)).transpose()?;
-        let planned = planned.map(|mut blueprint| {
+        if let Some(blueprint) = &mut planned {
             blueprint.name.clone_from(self.dir.name());
-            blueprint
-        });
+            self.impose(blueprint).await?;
+        }
         let plan = || planned.clone().ok_or_else(|| Failure::of("the operation has no plan"));
         let losses = |abandons| if abandons { Losses::Allowed } else { Losses::Refused };
         let (work, ReleaseChoices { accepts_unknown_collections, parks_timers, is_dry_run }) =

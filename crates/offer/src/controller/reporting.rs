@@ -31,6 +31,9 @@ impl Controller {
             if let Err(error) = self.hand_over_leftovers().await {
                 warn!(%error, service = self.service.id, "cannot list a former replica for the sweep");
             }
+            if let Err(error) = self.impose_on_record().await.and(self.update_webhooks().await) {
+                warn!(%error, service = self.service.id, "cannot update the outbound rules or the webhooks");
+            }
             self.report().await;
             sleep(REPORT_PAUSE).await;
             tokio::select! {
@@ -67,10 +70,15 @@ impl Controller {
     }
 
     async fn send_report(&self, record: &Record, diagnosis: Diagnosis) {
+        if let Err(error) = self.publish(record).await {
+            warn!(%error, service = self.service.id, "cannot update the site");
+        }
+        let failing = self.webhooks.risks(&views::consumers(&diagnosis));
         let reading = views::reading(record, &diagnosis, &self.provider).await;
         let shown = |text: &str| self.server.for_customer(&self.service, text);
         let obstacle = self.moving.borrow().obstacle.as_deref().map(|why| views::line(&shown(why)));
-        let status = Status { obstacle, ..views::status(&self.dir, record, diagnosis, &shown) };
+        let mut status = Status { obstacle, ..views::status(&self.dir, record, diagnosis, &shown) };
+        status.risks.extend(failing);
         self.writer.write(Report { service: self.service.id, status, reading }).await;
     }
 

@@ -35,7 +35,7 @@ impl Fleet {
             };
             alerts.extend(findings.iter().flatten().cloned().map(alert));
         };
-        add("offer", &[self.held(), self.backup(), room(&self.places)]);
+        add("offer", &[self.held(), self.backup(), self.gateways(), room(&self.places)]);
         self.places.iter().for_each(|place| add(&place.name, &[machine(place)]));
         for service in &self.services {
             let obstacle = service
@@ -69,6 +69,15 @@ impl Fleet {
             Some(age_ms) => format!("the last backup of the ledger is {} old", span(age_ms)),
         };
         Some((Warning, "ledger_backup_old", text))
+    }
+
+    fn gateways(&self) -> Option<Finding> {
+        let (severity, fact) = match self.gateway_zones.as_deref()? {
+            [] => (Critical, "no zone has a public gateway".to_owned()),
+            [zone] => (Warning, format!("only the zone {zone} has a public gateway")),
+            _ => return None,
+        };
+        Some((severity, "gateways_few", format!("{fact}; run `smrcloud serve-web` in two zones")))
     }
 
     fn health(&self, service: &FleetService) -> Option<Finding> {
@@ -150,7 +159,7 @@ mod tests {
         };
         let mut fleet = json!({
             "now_ms": NOW_MS, "servers": 1, "backed_up_ms": NOW_MS, "moves_held": false, "alerts": [],
-            "unsaved_since_ms": NOW_MS - UNSAVED_MS_MAX,
+            "unsaved_since_ms": NOW_MS - UNSAVED_MS_MAX, "gateway_zones": ["a", "b"],
             "places": (["a", "b", "c", "d"].map(place)),
             "services": [{
                 "customer": "ann", "name": "kv", "state": "running", "verdict": "healthy", "summary": "",
@@ -169,6 +178,8 @@ mod tests {
             ("/moves_held", json!(true), "critical moves_held offer"),
             ("/backed_up_ms", json!(null), "warning ledger_backup_old offer"),
             ("/backed_up_ms", json!(0), "warning ledger_backup_old offer"),
+            ("/gateway_zones", json!([]), "critical gateways_few offer"),
+            ("/gateway_zones", json!(["a"]), "warning gateways_few offer"),
             ("/unsaved_since_ms", json!(0), "warning ledger_backup_old offer"),
             ("/places/0/health", json!("sick"), "warning machine_sick a"),
             ("/places/0/health", json!("dead"), "critical machine_dead a"),
@@ -186,6 +197,7 @@ mod tests {
     #[test]
     fn a_service_or_a_machine_that_is_off_on_purpose_has_none() {
         let alerts = after(&[
+            ("/gateway_zones", json!(null)),
             ("/services/0/state", json!("stopped")),
             ("/services/0/verdict", json!("stopped")),
             ("/places/0/health", json!("dead")),

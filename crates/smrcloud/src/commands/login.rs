@@ -23,7 +23,13 @@ const AUTHORITY_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Args)]
 pub(crate) struct Login {
-    /// The servers of the offer. Commands try them in turn, and --at takes any of them.
+    #[command(flatten)]
+    servers: Servers,
+}
+
+#[derive(Args)]
+pub(super) struct Servers {
+    /// The servers of the offer. They are tried in turn. After `login`, --at takes any of them.
     #[arg(required = true, value_name = "URL", value_parser = offer::Login::url)]
     urls: Vec<(String, bool)>,
     /// Trust only the certificate authority in this file, in PEM.
@@ -42,8 +48,9 @@ struct LoggedIn {
     client_key: PublicKey,
 }
 
-impl Login {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+impl Servers {
+    /// The file `-` stands for the terminal or standard input.
+    pub(super) fn with_token(self, file: &Path) -> Result<Offer, Trouble> {
         if let Some((url, _)) = self.urls.iter().find(|(_, is_exposed)| *is_exposed && !self.allow_http) {
             return Err(Trouble::new(format!("the token would travel to {url} in plain text"))
                 .help("use https, or add --allow-http"));
@@ -53,11 +60,17 @@ impl Login {
             .map(|file| input::unicode_text(&file, AUTHORITY_BYTES_MAX))
             .transpose()
             .map_err(Trouble::new)?;
-        let offer = Offer::with(offer::Login {
+        Offer::with(offer::Login {
             urls: self.urls.into_iter().map(|(url, _)| url).collect(),
-            token: token()?,
+            token: token(file)?,
             authority,
-        })?;
+        })
+    }
+}
+
+impl Login {
+    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        let offer = self.servers.with_token(Path::new("-"))?;
         let identity = offer.get("account")?;
         offer.login.store()?;
         let client_key = public_client_key()?;
@@ -67,10 +80,10 @@ impl Login {
 }
 
 /// Never an argument, which other users of the machine could see.
-fn token() -> Result<String, Trouble> {
-    let typed = match stdin().is_terminal() {
+fn token(file: &Path) -> Result<String, Trouble> {
+    let typed = match input::is_dash(file) && stdin().is_terminal() {
         true => rpassword::prompt_password("Token: ").map_err(Trouble::new)?,
-        false => input::unicode_text(Path::new("-"), TOKEN_BYTES_MAX).map_err(Trouble::new)?,
+        false => input::unicode_text(file, TOKEN_BYTES_MAX).map_err(Trouble::new)?,
     };
     let token = typed.trim();
     let is_word = !token.is_empty() && token.chars().all(|c| c.is_ascii_graphic());

@@ -8,14 +8,15 @@ use std::time::Duration;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
+use smr_offer::web::Domain;
 use smr_offer::{Backups, Config, Index, Packages, Security, Started};
 use smr_plan::Place;
 use smr_plan::description::parse_places;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
+use smr_transport::outbound::{system_roots, tls};
 
 use super::init::shipped_sdks;
 use crate::arguments::{duration, own_name};
-use crate::offer::{system_roots, tls};
 use crate::output::{Output, Trouble};
 use crate::stop::Stop;
 use crate::{input, services};
@@ -82,6 +83,18 @@ pub(crate) struct Serve {
     /// The same for the packages of Node.js.
     #[arg(long, value_name = "URL|FILE")]
     npm_registry: Option<String>,
+    /// Give each service with `[web]` a URL below this domain, which `serve-web` serves. The API needs a name
+    /// outside of it.
+    #[arg(long, value_name = "NAME[:PORT]")]
+    domain: Option<Domain>,
+    /// Replace the relay keys of all services, after a gateway or its token was stolen. Name a higher number
+    /// than the last time.
+    #[arg(long, value_name = "NUMBER")]
+    relay_generation: Option<u32>,
+    /// Let the webhooks and OpenID providers of all customers be at these hosts or networks of your own, such
+    /// as `login.internal:8443,10.9.0.0/16`. `!ADDRESS` closes a public address.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    private_hosts: Vec<String>,
     /// Print another token of the provider, if all are lost or expired.
     #[arg(long)]
     new_token: bool,
@@ -125,6 +138,9 @@ impl Serve {
                     .transpose()?,
                 python_sdk: shipped_sdks()?.join("python"),
             },
+            domain: self.domain,
+            relay_generation: self.relay_generation,
+            private_hosts: self.private_hosts,
             adds_token: self.new_token,
             security,
             dir,

@@ -38,7 +38,8 @@ enum Verb {
         /// Says who or what uses it, for the audit log.
         name: Name,
         /// view reads status and usage. deploy also changes services and reads logs. own also removes and
-        /// backs up services, and manages tokens. provider also manages customers and places.
+        /// backs up services, and manages tokens. provider also manages customers and places. gateway is only
+        /// for `serve-web`.
         #[arg(long, value_parser = role)]
         role: Role,
         /// How long it is valid.
@@ -108,5 +109,5 @@ fn name_and_services(Token { name, services, .. }: &Token) -> String {
 
 fn role(text: &str) -> Result<Role, &'static str> {
     serde_json::from_value(text.trim().to_lowercase().into())
-        .map_err(|_| "a role is view, deploy, own or provider")
+        .map_err(|_| "a role is view, deploy, own, provider or gateway")
 }

@@ -180,14 +180,19 @@ impl At<'_> {
         // The operation has succeeded, whatever becomes of this request.
         let callee = self.offer.get::<Callee>(&path(&name, "/descriptor?full=true")?).ok();
         let (descriptor, application) = callee.map(|it| (it.descriptor, it.application)).unzip();
+        let url = descriptor.iter().flat_map(|it| &it.endpoints).find(|endpoint| endpoint.contains("://"));
         let text = format!(
-            "{}\nself-test    {}\n\nTry, each with --at {}:\n{}",
+            "{}\nself-test    {}{}\n\nTry, each with --at {}:\n{}",
             answer.text,
             SelfTest::Unlisted,
+            url.map(|url| format!("\nurl          {url}")).unwrap_or_default(),
             self.offer.url(),
             up::first_commands(&name, application.flatten().as_ref()).join("\n")
         );
-        let further = json!({ "operation": operation, "descriptor": descriptor, "verified": false });
+        let mut further = json!({ "operation": operation, "descriptor": descriptor, "verified": false });
+        if let Some(url) = url {
+            further["url"] = json!(url);
+        }
         show(&with_fields(Answer { text, ..answer }, &further), Mode::Change, self.output)
     }
 }

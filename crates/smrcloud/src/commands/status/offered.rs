@@ -4,8 +4,9 @@ use serde_json::json;
 use smr_admin::Answer;
 use smr_cloud::Verdict;
 use smr_offer::documents::{Details, LEDGER_RISK};
+use smr_offer::web::WEBHOOK_RISK;
 use smr_offer_state::commands::Summary;
-use smr_offer_state::{Promise, Replica, Room, State, Status};
+use smr_offer_state::{Promise, Replica, Risk, Room, State, Status};
 use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 
@@ -57,16 +58,21 @@ fn state(service: &Summary) -> String {
 }
 
 /// What only the offer knows.
-fn remarks(Details { service, status, .. }: &Details) -> String {
+fn remarks(Details { service, status, url, .. }: &Details) -> String {
     let Room { millicores, memory_bytes, .. } = service.reserved;
     let reserved =
         format!("It reserves {} cores and {}.", cores_in_words(millicores), bytes_in_words(memory_bytes));
     let operation = service.operation.map(|id| format!("The operation {id} is under way."));
     let obstacle = status.as_ref().and_then(|status| status.obstacle.as_ref());
     let obstacle = obstacle.map(|why| format!("The provider drains one of its places, but {why}."));
-    let risk = status.iter().flat_map(|status| &status.risks).find(|risk| risk.kind == LEDGER_RISK);
-    let risk = risk.map(|risk| format!("{} {}", risk.cause, risk.cure));
-    fitted(&Vec::from_iter([reserved].into_iter().chain(operation).chain(obstacle).chain(risk)).join("\n"))
+    let risks = status.iter().flat_map(|status| &status.risks).filter(|risk| is_of_offer(risk));
+    let risks = risks.map(|risk| format!("{} {}", risk.cause, risk.cure));
+    let url = url.iter().map(|url| format!("Its URL is {url}"));
+    fitted(&Vec::from_iter(url.chain([reserved]).chain(operation).chain(obstacle).chain(risks)).join("\n"))
+}
+
+fn is_of_offer(risk: &Risk) -> bool {
+    [LEDGER_RISK, WEBHOOK_RISK].contains(&risk.kind.as_str())
 }
 
 fn words(Details { service, status, .. }: &Details) -> String {
@@ -98,7 +104,7 @@ fn words(Details { service, status, .. }: &Details) -> String {
         (!status.promises.is_empty())
             .then(|| table(["promise", "verdict", ""], status.promises.iter().map(promise))),
     ];
-    let risks = status.risks.iter().filter(|risk| risk.kind != LEDGER_RISK);
+    let risks = status.risks.iter().filter(|risk| !is_of_offer(risk));
     let risks = risks.map(|risk| fitted(&format!("{} {}", risk.cause, risk.cure)));
     parts.into_iter().flatten().chain(risks).collect::<Vec<_>>().join("\n\n")
 }

@@ -12,12 +12,12 @@ const ROLES: [&str; 4] = ["view", "deploy", "own", "provider"];
 fn least_role(line: &str) -> &'static str {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
     match line {
-        _ if has(&["/customers", "/places", "/fleet", "/metrics", "PUT /v1/prices"]) => "provider",
+        _ if has(&["/customers", "/places", "/fleet", "/metrics", "/sites", "PUT /v1/prices"]) => "provider",
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
         _ if has(&["/timers", "/inspect", "/pause", "/resume", "/set-time", "/cancel"]) => "own",
-        _ if has(&["/clients", "/admit"]) => "own",
+        _ if has(&["/clients", "/admit", "/webhooks", "/issue-key", "/unblock-user"]) => "own",
         _ if has(&["/logs", "/commands", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
@@ -61,6 +61,9 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
     let tokens = ["view", "deploy", "own"].map(token);
     let [view, deploy, own] = tokens.each_ref().map(|token| token["secret"].as_str().expect("a secret"));
     let limited = scene.run("ann", "tokens add limited --role own --service absent");
+    let gateway = scene.run("provider", "tokens add gateways --role gateway");
+    let monitor = scene.run("provider", "tokens add monitor --role own");
+    assert_eq!(scene.ask(&monitor, "POST /v1/sites", "").status, 403);
     let document = scene.ask("", "GET /v1/openapi.json", "").body;
     let paths =
         document["paths"].as_object().expect("paths").iter().filter(|(path, _)| *path != "/v1/health");
@@ -71,7 +74,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 56);
+    assert_eq!(lines.len(), 63);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -83,7 +86,12 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
         Some("restore") => format!("-d '{}'", json!({ "backup": backup })),
         Some("replace") => r#"-d '{"replicas":[0]}'"#.to_owned(),
         Some("pause" | "resume") => r#"-d '{"verb":"put"}'"#.to_owned(),
-        Some("admit") => format!(r#"-d '{{"key":"{:064}"}}'"#, 0),
+        Some("issue-key") => format!(
+            r#"-d '{{"key":"{}","name":"a"}}'"#,
+            smr_crypto::IdentityKey::from_seed(&[1; 32]).public()
+        ),
+        Some("revoke-user" | "unblock-user") => r#"-d '{"user":{"subject":"a"}}'"#.to_owned(),
+        Some("admit" | "revoke-key") => format!(r#"-d '{{"key":"{:064}"}}'"#, 0),
         Some("call") => r#"-d '{"command":"size"}'"#.to_owned(),
         _ => String::new(),
     };
@@ -107,6 +115,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             let expected: &[u16] = if role < least { &[403] } else { &[200, 400, 404] };
             assert!(expected.contains(&status), "{line} as {}: {status}", ROLES[role]);
         }
+        assert_eq!(scene.ask(&gateway, &absent, "").status != 403, line == "POST /v1/sites", "{line}");
         let beyond = scene.ask(&limited, &of_ann, &body(line));
         let is_closed = ["{", "/tokens", "/audit"].iter().any(|it| line.contains(it)) || least == 3;
         assert_eq!(beyond.status == 403, is_closed, "{line}");

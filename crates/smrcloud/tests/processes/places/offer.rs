@@ -2,6 +2,7 @@
 
 mod fleet;
 mod machines;
+mod web;
 
 use std::time::{Duration, Instant};
 

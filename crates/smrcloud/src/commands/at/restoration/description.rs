@@ -4,7 +4,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 use smr_plan::description::Offer;
-use smr_plan::{Application, Blueprint, Clients, Description, FaultModel};
+use smr_plan::{Application, Blueprint, Clients, Description, FaultModel, Web};
 use smr_text::units::MIB;
 
 const STATE_SETTING: &str = "state_bytes_max";
@@ -40,8 +40,28 @@ pub(super) fn of(old: &Blueprint, state_bytes: u64) -> String {
         section("scheduler", &scheduler),
         section("settings", &settings),
         access.map(|clients| section("access", &json!({ "clients": clients }))).unwrap_or_default(),
+        old.web.as_ref().map(|it| section("web", &web(it, old.against))).unwrap_or_default(),
+        old.webhooks.iter().map(|webhook| section("[webhook]", webhook)).collect(),
     ]
     .concat()
+}
+
+fn web(old: &Web, against: FaultModel) -> Value {
+    let mut keys = old.provider.as_ref().map_or(json!({}), |it| {
+        json!({
+            "issuer": it.issuer,
+            "client_id": it.client_ids,
+            "bearer_audience": it.bearer_audiences,
+            // The old service has needed this consent already.
+            "bearer_despite_byzantine": (against != FaultModel::Crash && !it.bearer_audiences.is_empty()).then_some(true),
+            "roles_claim": it.roles_claim,
+            "claims": it.claims,
+            "login": format!("{} ms", it.login_ms),
+            "keys": it.keys,
+        })
+    });
+    (keys["origins"], keys["gateways"]) = (json!(old.origins), json!(old.gateways));
+    keys
 }
 
 fn application(old: &Blueprint) -> Value {
@@ -92,6 +112,8 @@ mod tests {
             "builtin = 'kv'\n[wish]\n[access]\nclients = 'all'\n[settings]\ncheckpoint_slots = 1000",
             "builtin = 'kv'\n[wish]\nagainst = 'crash'\n[protocol]\nname = 'mencius'",
             "builtin = 'kv'\n[wish]\nfaults = 0",
+            "builtin = 'kv'\n[wish]\n[access]\nclients = []\n[web]\norigins = 'https://a.test'\nlogin = '2h'\n\
+             issuer = 'https://b.test'\nclient_id = 'a'\n[[webhook]]\nstream = 's'\nurl = 'https://c.test'",
             "program = 'p'\nconfirm = false\n[wish]\ntrusted_hardware = 'tpm'\n[scheduler]\nprimaries = 4\nsteps = 2",
             "image = 'i'\nstrict = false\n[wish]\nfaults = 2\n[access]\nclients = ['KEY']",
             "command = ['a', '\"']\nenv.A = '\\'\n[wish]\n[access.clients]\nann = { key = 'KEY', may = 'read' }",
@@ -109,11 +131,13 @@ mod tests {
                 (
                     it.rights(),
                     it.application,
+                    it.web,
                     it.rules,
                     it.is_unconfirmed,
                     it.scheduler,
                     it.protocol,
                     it.faults,
+                    it.webhooks,
                 )
             };
             assert_eq!(behaviour(new), behaviour(old));

@@ -6,8 +6,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use smr_transport::outbound::http::{HeaderMap, StatusCode};
 use smr_wire::delivery::PAUSE_MS_MAX;
-use ureq::http::{HeaderMap, StatusCode};
 
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_millis(PAUSE_MS_MAX);
