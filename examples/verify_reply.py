@@ -23,6 +23,9 @@ numbers are JSON integers:
       siblings     [32 bytes] neighbours on the way from this reply's leaf up to the root
       signature    96 bytes   the service's, over the root of all replies of the slot
 
+A proof that names its question has `envelope` in place of `client`, `session` and `number`. Those are the bytes of
+the question (docs/web/gateway.md). Its line continues with the sender, the command and the outcome.
+
 An outcome is one byte that says which, and then its content (Borsh; integers are little endian):
 
     00 length:u32 bytes       the application's answer
@@ -34,6 +37,7 @@ An outcome is one byte that says which, and then its content (Borsh; integers ar
 
 import binascii
 import hashlib
+import io
 import json
 import sys
 
@@ -88,6 +92,10 @@ def u64(number):
 def leaf_of(reply):
     """The leaf that stands for the reply in its slot. It names the client and the command, so nobody can pass one
     reply off as another. All fields have fixed lengths, so no two replies give the same bytes."""
+    if "envelope" in reply:
+        tag, envelope = b"SMRCLOUD-ENVELOPE-V1", reply["envelope"]
+        question = sha256(u64(len(tag)), tag, u64(len(envelope)), envelope)
+        return sha256(b"\x00SMRCLOUD-BOUND-V1", question, sha256(reply["outcome"]))  # one byte longer than below
     return sha256(
         b"\x00",  # no inner node begins like this, so none can be taken for a leaf
         reply["client"],
@@ -136,7 +144,7 @@ def statement_of(service, slot, root, count):
 
 
 def verify(document):
-    """Returns if the reply is to be believed, and raises `Refused` if not."""
+    """Returns the fields if the reply is to be believed, and raises `Refused` if not."""
     reply = read(document)
     root = root_of(leaf_of(reply), reply["index"], reply["count"], reply["siblings"])
     statement = statement_of(reply["service"], reply["slot"], root, reply["count"])
@@ -144,6 +152,39 @@ def verify(document):
         raise Refused("service_key is the point at infinity")
     if not bls_verify(reply["service_key"], statement, reply["signature"]):
         raise Refused("the signature is not the service's over this reply")
+    return reply
+
+
+def question_in(envelope):
+    """The sender and the question of an envelope that the service has read, and that is therefore well-formed."""
+    take = io.BytesIO(envelope).read
+    take(32)  # service
+    kind = take(1)[0]
+    sender = ["a client", "anonymous ", "login ", "API key "][kind] + (take(32).hex() if kind else "")
+    take(16 + 8 + 1)  # nonce, not_after, wants_proof
+    content = take(1)[0]
+    if content:
+        return f"{sender} asked " + ["for its status", "to sign in", "to sign in", "to sign out"][content - 1]
+    if take(1)[0]:  # the idempotency key, and its two options
+        take(32)
+        take(8 * take(1)[0])
+        take(16 * take(1)[0])
+    take(4)  # length
+    command = take().removeprefix(b"\xffsmrcloud\xff")  # the mark of declared commands
+    return f"{sender} asked {shown(command)}"
+
+
+def shown(text):
+    """Bytes on one line, without control characters."""
+    return repr(text.decode(errors="backslashreplace"))
+
+
+def verdict(reply):
+    """The line for a verified reply."""
+    if "envelope" not in reply:
+        return "verified"
+    kind = "answer" if reply["outcome"][0] == 0 else "fault"
+    return f"verified: {question_in(reply['envelope'])}, and got the {kind} {shown(reply['outcome'][5:])}"
 
 
 # From here on: reading JSON that may be wrong in any way. A client that speaks to the service gets the same fields from
@@ -153,9 +194,15 @@ def read(document):
     if not isinstance(document, dict):
         raise Refused("a reply is a JSON object")
     reply = {}
-    for name, length in {"service": 32, "service_key": 48, "client": 32, "outcome": None, "signature": 96}.items():
+    if "envelope" not in document:
+        asker, numbers = {"client": 32}, {"session": 64, "number": 64}
+    elif document.keys() & {"client", "session", "number"}:
+        raise Refused("a proof with an envelope names no client, session or number")
+    else:
+        asker, numbers = {"envelope": None}, {}
+    for name, length in {"service": 32, "service_key": 48, **asker, "outcome": None, "signature": 96}.items():
         reply[name] = read_bytes(name, document.get(name), length)
-    for name, bits in {"session": 64, "number": 64, "slot": 64, "index": 32, "count": 32}.items():
+    for name, bits in {**numbers, "slot": 64, "index": 32, "count": 32}.items():
         number = document.get(name)
         # In Python True is an int, and in JSON it is not.
         if type(number) is not int or not 0 <= number < 1 << bits:
@@ -190,8 +237,7 @@ def main():
     all_verified = bool(documents)
     for document in documents:
         try:
-            verify(document)
-            print("verified")
+            print(verdict(verify(document)))
         except Refused as why:
             print(f"refused: {why}")
             all_verified = False

@@ -44,6 +44,10 @@ paths:
         - name: deadline_ms
           in: query
           schema: { type: integer, minimum: 1, maximum: 3600000, default: 30000 }
+        - name: proof
+          in: query
+          description: The response is then an object with `result`, and a `proof` that names the command.
+          schema: { type: boolean, default: false }
         - name: Idempotency-Key
           in: header
           description: As for /v1/call.
@@ -337,4 +341,5 @@ components:
       properties:
         code: { type: string }
         error: { type: string, description: A sentence for people. }
+        proof: { type: object, description: "With `?proof=true`, if the service has given this outcome." }
     Hex: { type: string, pattern: "^([0-9a-f]{2})*$" }

@@ -15,12 +15,17 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use serde::de::IgnoredAny;
 use smr_app::declared::UNDECLARED;
+use smr_commands::Catalog;
 use smr_commands::form::{self, NO_SUCH_VERB, WRONG_ARGUMENT, WRONG_ARGUMENTS};
-use smr_wire::client::ERROR_PREFIX;
+use smr_wire::client::{ERROR_PREFIX, is_error};
+use smr_wire::web::{Content, Envelope, Once, Sender};
+use smr_wire::{Descriptor, Outcome, ReplyProof};
 
+use crate::envelopes::{Exchange, detached, from_now, left, question};
 use crate::error::{Code, Error};
 use crate::gateway::{Call, Command, DEADLINE, Gateway};
 use crate::json::{self, JSON};
+use crate::quoted_keys::SpelledKey;
 use crate::{headers, normal_form, openapi};
 
 pub(crate) async fn call(
@@ -30,23 +35,65 @@ pub(crate) async fn call(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Error> {
-    // A form on a web page always names its type, and a script sends an `Origin`.
-    if !headers::has_type(&headers, JSON) && (!body.is_empty() || headers.contains_key(CONTENT_TYPE)) {
-        return Err(Code::Invalid.because("a call needs the header `Content-Type: application/json`"));
-    }
     let Path(verb) = verb.map_err(|_| Code::NotFound.because(NO_SUCH_VERB))?;
-    let command = Command::Bytes(named(&verb, &body)?);
+    let call = Named::parse(&verb, query.as_deref(), &headers, &body)?;
     drop(body);
-    let (key, deadline) = (headers::idempotency_key(&headers)?, deadline(query.as_deref())?);
-    Ok(json::text_response(ask(&gateway, Call { command, key, deadline, wants_proof: false }).await?))
+    if call.wants_proof {
+        return Ok(response(&gateway, proven(&gateway, call).await?));
+    }
+    Ok(json::text_response(ask(&gateway, call).await?))
 }
 
 pub(crate) async fn document(State(gateway): State<Arc<Gateway>>) -> Result<Response, Error> {
-    let command = Command::Bytes(form::CATALOG.to_vec());
-    let reply = ask(&gateway, Call { command, key: None, deadline: DEADLINE, wants_proof: false }).await?;
-    let catalog = serde_json::from_slice(&reply)
-        .map_err(|error| Code::Fault.because(format!("the declared commands cannot be read: {error}")))?;
+    let call = Named { command: form::CATALOG.to_vec(), key: None, deadline: DEADLINE, wants_proof: false };
+    let catalog = catalog_in(&ask(&gateway, call).await?)?;
     Ok(json::response(&openapi::document(&gateway.config.descriptor.name, catalog)))
+}
+
+/// A request for `/v1/commands/VERB`.
+pub(crate) struct Named {
+    pub(crate) command: Vec<u8>,
+    pub(crate) key: Option<SpelledKey>,
+    pub(crate) deadline: Duration,
+    pub(crate) wants_proof: bool,
+}
+
+impl Named {
+    pub(crate) fn parse(
+        verb: &str,
+        query: Option<&str>,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Result<Named, Error> {
+        // A form on a web page always names its type, and a script sends an `Origin`.
+        if !headers::has_type(headers, JSON) && (!body.is_empty() || headers.contains_key(CONTENT_TYPE)) {
+            return Err(Code::Invalid.because("a call needs the header `Content-Type: application/json`"));
+        }
+        let (command, key) = (named(verb, body)?, headers::idempotency_key(headers)?);
+        let (deadline, wants_proof) = parameters(query)?;
+        Ok(Named { command, key, deadline, wants_proof })
+    }
+}
+
+/// The result or the failure of a call, with the proof if its envelope has asked for one.
+pub(crate) fn response(gateway: &Gateway, exchange: Exchange) -> Response {
+    let Descriptor { name, service_key, .. } = gateway.descriptor();
+    let proof = exchange.proof(*service_key);
+    let is_visitor = exchange.envelope.sender != Sender::Client;
+    match (exchange.reply().and_then(accepted), proof) {
+        (Ok(result), None) => json::text_response(result),
+        (Ok(result), Some(proof)) => {
+            let head = format!(r#"{{"proof":{},"result":"#, serde_json::json!(proof));
+            json::text_response([head.as_bytes(), &result, b"}"].concat())
+        }
+        (Err(error), proof) if is_visitor => json::refusal(&error.for_visitor(), proof.as_ref()),
+        (Err(error), proof) => json::refusal(&error.in_service(name), proof.as_ref()),
+    }
+}
+
+pub(crate) fn catalog_in(reply: &[u8]) -> Result<Catalog, Error> {
+    serde_json::from_slice(reply)
+        .map_err(|error| Code::Fault.because(format!("the declared commands cannot be read: {error}")))
 }
 
 /// The router adds the header `Allow`.
@@ -55,7 +102,7 @@ pub(crate) async fn wrong_method() -> Error {
 }
 
 /// Sends a marked command, if the service knows the mark.
-async fn ask(gateway: &Arc<Gateway>, call: Call) -> Result<Vec<u8>, Error> {
+async fn ask(gateway: &Arc<Gateway>, call: Named) -> Result<Vec<u8>, Error> {
     let began = Instant::now();
     if !gateway.follows_0_3(call.deadline).await.map_err(|failure| Error::from(&failure))? {
         return Err(Code::NotFound.because(
@@ -63,7 +110,37 @@ async fn ask(gateway: &Arc<Gateway>, call: Call) -> Result<Vec<u8>, Error> {
         ));
     }
     let deadline = call.deadline.saturating_sub(began.elapsed()).max(Duration::from_millis(1));
-    accepted(gateway.call(Call { deadline, ..call }).await?.reply)
+    let call = Call { command: Command::Bytes(call.command), key: call.key, deadline, wants_proof: false };
+    accepted(gateway.call(call).await?.reply)
+}
+
+/// Sends a command in an envelope of the gateway's own client, which has the same keys as its other calls.
+async fn proven(gateway: &Arc<Gateway>, call: Named) -> Result<Exchange, Error> {
+    let (gateway, until) = (Arc::clone(gateway), tokio::time::Instant::now() + call.deadline);
+    let too_old = || {
+        Code::Invalid
+            .because("this proof needs the rules of release 0.4.0; `smrcloud up` upgrades the service")
+    };
+    if !gateway.follows_0_3(call.deadline).await.map_err(|failure| Error::from(&failure))? {
+        return Err(too_old());
+    }
+    detached(async move {
+        let (kept, mut once) = (gateway.sessions.kept, None);
+        if let Some(key) = call.key {
+            let key = key.resolve(gateway.streams(), kept, left(until)).await;
+            let key = key.map_err(|failure| Error::from(&failure))?;
+            let kept_until = kept.map(|kept| from_now(call.deadline + kept));
+            once = Some(Once { key, kept_until, replaces: None });
+        }
+        let content = Content::Call { once, command: call.command };
+        let question = question(gateway.descriptor().service, Sender::Client, content, until);
+        let exchange = gateway.ask(Envelope { wants_proof: true, ..question }, None, until).await?;
+        match (&exchange.bound.proof, &exchange.bound.outcome) {
+            (ReplyProof::Channel { .. }, Outcome::Answer(reply)) if is_error(reply) => Err(too_old()),
+            _ => Ok(exchange),
+        }
+    })
+    .await
 }
 
 /// The body is only scanned: as a tree, or with its numbers written out, it could take 100 times its size.
@@ -83,15 +160,29 @@ fn named(verb: &str, body: &[u8]) -> Result<Vec<u8>, Error> {
     }
 }
 
-fn deadline(query: Option<&str>) -> Result<Duration, Error> {
-    let Some(query) = query.filter(|query| !query.is_empty()) else { return Ok(DEADLINE) };
-    let wrong = || Code::Invalid.because("the query may only be `deadline_ms=N`; arguments go into the body");
-    let number = query.strip_prefix("deadline_ms=").and_then(|digits| digits.parse().ok());
-    json::deadline(Some(number.ok_or_else(wrong)?))
+/// The deadline, and whether the caller wants a proof.
+pub(crate) fn parameters(query: Option<&str>) -> Result<(Duration, bool), Error> {
+    let wrong = || {
+        Code::Invalid
+            .because("the query may have `deadline_ms=N` and `proof=true`; arguments go into the body")
+    };
+    let (mut deadline_ms, mut proof) = (None, None);
+    for parameter in query.unwrap_or_default().split_terminator('&') {
+        match parameter.split_once('=') {
+            Some(("deadline_ms", digits)) if deadline_ms.is_none() => {
+                deadline_ms = Some(digits.parse().map_err(|_| wrong())?);
+            }
+            Some(("proof", word)) if proof.is_none() => {
+                proof = Some(word.to_ascii_lowercase().parse().map_err(|_| wrong())?);
+            }
+            _ => return Err(wrong()),
+        }
+    }
+    Ok((json::deadline(deadline_ms)?, proof == Some(true)))
 }
 
 /// The reply, or its refusal as an error.
-fn accepted(reply: Vec<u8>) -> Result<Vec<u8>, Error> {
+pub(crate) fn accepted(reply: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(reason) = reply.strip_prefix(ERROR_PREFIX).map(String::from_utf8_lossy) else {
         return Ok(reply);
     };
@@ -121,9 +212,12 @@ mod tests {
     }
 
     #[test]
-    fn the_query_has_only_a_deadline() {
+    fn the_query_has_only_a_deadline_and_the_wish_for_a_proof() {
+        assert_eq!(parameters(Some("proof=True&deadline_ms=5")), Ok((Duration::from_millis(5), true)));
+        assert_eq!(parameters(Some("proof=false")), Ok((DEADLINE, false)));
+        let deadline = |query| parameters(query).map(|(deadline, _)| deadline);
         assert_eq!([None, Some("deadline_ms=5")].map(deadline), [Ok(DEADLINE), Ok(Duration::from_millis(5))]);
-        for wrong in ["deadline_ms=0", "deadline_ms=3600001", "deadline_ms=1&a=2", "seat=7"] {
+        for wrong in ["deadline_ms=0", "deadline_ms=3600001", "deadline_ms=1&a=2", "seat=7", "proof=2"] {
             assert_eq!(deadline(Some(wrong)).unwrap_err().code, Code::Invalid, "{wrong}");
         }
     }

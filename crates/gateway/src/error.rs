@@ -5,6 +5,7 @@ use smr_app::declared::has_traceback;
 use smr_client::{Failure, KEY_REUSED, KEYS_FULL, StreamFailure, UNAVAILABLE};
 use smr_wire::Refusal;
 use smr_wire::stream::StreamError;
+use smr_wire::web::{Denial, FORBIDDEN, Reason, SIGN_IN_FIRST};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
@@ -27,6 +28,20 @@ impl Error {
             self.text += &format!("; `smrcloud logs {name}` shows the traceback");
         }
         self
+    }
+
+    /// Two refusals ask a caller from the web for other credentials.
+    pub(crate) fn for_visitor(self) -> Error {
+        match self.text.as_str() {
+            SIGN_IN_FIRST => Code::Unauthorized.because(self.text),
+            FORBIDDEN => Code::Forbidden.because(self.text),
+            _ => self,
+        }
+    }
+
+    /// For a step that executes no command of the caller, and so leaves nothing unknown.
+    pub(crate) fn without_effect(self) -> Error {
+        if self.code == Code::Unknown { Code::Busy.because(self.text) } else { self }
     }
 }
 
@@ -51,6 +66,10 @@ pub enum Code {
     Slow,
     Held,
     LeaseLost,
+    Unauthorized,
+    OtherService,
+    /// The caller is at a limit of its own. Its name is `busy` too, so released clients repeat the call.
+    Limited,
 }
 
 impl Code {
@@ -60,7 +79,7 @@ impl Code {
 
     /// The value of the header `Retry-After`.
     pub(crate) fn retry_after(self) -> Option<&'static str> {
-        (self == Code::Busy).then_some(RETRY_AFTER_S)
+        matches!(self, Code::Busy | Code::Limited).then_some(RETRY_AFTER_S)
     }
 
     /// The name, and the status in both protocols.
@@ -85,6 +104,9 @@ impl Code {
             Code::Trimmed => ("trimmed", StatusCode::GONE, Grpc::OutOfRange),
             Code::Diverged => ("diverged", StatusCode::GONE, Grpc::DataLoss),
             Code::Slow => ("slow", StatusCode::TOO_MANY_REQUESTS, Grpc::ResourceExhausted),
+            Code::Unauthorized => ("unauthorized", StatusCode::UNAUTHORIZED, Grpc::Unauthenticated),
+            Code::OtherService => ("other_service", StatusCode::MISDIRECTED_REQUEST, Grpc::NotFound),
+            Code::Limited => ("busy", StatusCode::TOO_MANY_REQUESTS, Grpc::ResourceExhausted),
             Code::Held => ("held", StatusCode::CONFLICT, Grpc::FailedPrecondition),
             Code::LeaseLost => ("lease_lost", StatusCode::CONFLICT, Grpc::FailedPrecondition),
         }
@@ -135,6 +157,18 @@ impl From<StreamFailure> for Error {
             _ => Code::Invalid,
         };
         code.because(failure.to_string())
+    }
+}
+
+impl From<Denial> for Error {
+    fn from(Denial { reason, text }: Denial) -> Error {
+        match reason {
+            Reason::Invalid => Code::Forbidden.because(text),
+            Reason::SignedOut | Reason::Token => Code::Unauthorized.because(text),
+            Reason::Clock => Code::Busy.because(format!("{text}; check the clock of the gateway")),
+            Reason::Limit => Code::Busy.because(text),
+            _ => Code::Unknown.because(text),
+        }
     }
 }
 

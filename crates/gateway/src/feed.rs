@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::{Code, Error};
+use crate::proven_pages::ProvenPages;
 
 /// Most callers of all streams together.
 const CALLERS_MAX: usize = 2048;
@@ -43,6 +44,8 @@ pub(crate) struct Feeds {
 /// Its task ends with its last caller.
 pub(crate) struct Feed {
     pub(crate) ring: watch::Sender<Ring>,
+    /// The lock lets one caller read a page for all.
+    pub(crate) proven: tokio::sync::Mutex<ProvenPages>,
     _task: JoinSet<()>,
 }
 
@@ -107,7 +110,7 @@ impl Feeds {
         Ok(known.unwrap_or_else(|| {
             let (ring, mut task) = (watch::Sender::new(Ring::default()), JoinSet::new());
             task.spawn(run(client.clone(), name.to_owned(), ring.clone()));
-            let feed = Arc::new(Feed { ring, _task: task });
+            let feed = Arc::new(Feed { ring, proven: ProvenPages::default().into(), _task: task });
             by_name.insert(name.to_owned(), Arc::downgrade(&feed));
             feed
         }))

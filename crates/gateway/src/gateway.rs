@@ -13,6 +13,7 @@ use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
 use smr_wire::idempotency::Acknowledgement;
+use smr_wire::web::Sealed;
 use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -34,7 +35,7 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
-const FULL: &str = "commands in progress leave no room for this one; call later";
+pub(crate) const FULL: &str = "commands in progress leave no room for this one; call later";
 
 /// One client of a service, which calls for all callers of [`serve`](crate::serve).
 pub struct Gateway {
@@ -42,9 +43,9 @@ pub struct Gateway {
     pub(crate) client: ClientId,
     pub(crate) bodies: Budget,
     pub(crate) feeds: Feeds,
-    sessions: Sessions,
+    pub(crate) sessions: Sessions,
     /// The last known `command_bytes_max`.
-    limit: AtomicU32,
+    pub(crate) limit: AtomicU32,
     /// The lock lets one thread at a time read the source.
     source: tokio::sync::Mutex<Option<Source>>,
     state: Mutex<State>,
@@ -136,6 +137,10 @@ impl Gateway {
                 .because("this service gives no proofs: with `against = \"crash\"` see docs/clients.md"));
         }
         let (command, began) = (self.bytes_of(call.command)?, Instant::now());
+        // Its reply has another leaf, and the table of keys knows no users.
+        if Sealed::of(&command).is_some() {
+            return Err(Code::Invalid.because("the command is an envelope; a public gateway takes those"));
+        }
         self.check_size(command.len(), call.key).await?;
         let proven = match self.begin_or_join(command, call.key, call.deadline)? {
             Accepted::Began(attempt) => attempt.answer().await,
@@ -145,12 +150,15 @@ impl Gateway {
                 .map_err(|_| Code::Unknown.because("an earlier call with this idempotency key still runs"))?,
         };
         let proven = proven.map_err(|error| error.in_service(name))?;
-        let room = self.bodies.room_for_reply(proven.outcome.len());
-        timeout(call.deadline.saturating_sub(began.elapsed()), room).await.map_err(|_| {
-            Code::Unknown.because("the command has run, but unread responses leave no room for its reply")
-        })?;
+        self.room_for_reply(proven.outcome.len(), call.deadline.saturating_sub(began.elapsed())).await?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
         Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
+    }
+
+    pub(crate) async fn room_for_reply(&self, bytes: usize, limit: Duration) -> Result<(), Error> {
+        timeout(limit, self.bodies.room_for_reply(bytes)).await.map_err(|_| {
+            Code::Unknown.because("the command has run, but unread responses leave no room for its reply")
+        })
     }
 
     /// The client for subscriptions and consumers.
@@ -193,7 +201,7 @@ impl Gateway {
 
     /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
     /// exempt, since its command may have run under an earlier limit.
-    async fn check_size(&self, length: usize, key: Option<SpelledKey>) -> Result<(), Error> {
+    pub(crate) async fn check_size(&self, length: usize, key: Option<SpelledKey>) -> Result<(), Error> {
         if self.takes(length).await || key.is_some_and(|key| self.knows(key)) {
             return Ok(());
         }
@@ -317,7 +325,7 @@ impl Gateway {
     }
 
     /// The state, without the keys whose time is over.
-    fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock().expect("nothing panics under this lock");
         state.keys.expire(self.began.elapsed());
         state
@@ -378,9 +386,9 @@ pub(crate) struct Load {
 
 type Source = Arc<dyn Fn() -> Option<u32> + Send + Sync>;
 
-struct State {
+pub(crate) struct State {
     keys: Keys<Attempt>,
-    windows: Windows,
+    pub(crate) windows: Windows,
     receipts: Receipts,
 }
 

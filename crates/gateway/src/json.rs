@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::error::{Code, Error};
 use crate::gateway::{Answer, Call, Command, DEADLINE, DEADLINE_MAX, Gateway};
 use crate::headers;
+use crate::proof::Proof;
 use crate::quoted_keys::SpelledKey;
 
 pub(crate) const JSON: &str = "application/json";
@@ -53,14 +54,25 @@ pub(crate) async fn not_found() -> Error {
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        let (code, status, _) = self.code.forms();
-        let mut response = response(&json!({ "code": code, "error": self.text }));
-        *response.status_mut() = status;
-        if let Some(seconds) = self.code.retry_after() {
-            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static(seconds));
-        }
-        response
+        refusal(&self, None)
     }
+}
+
+pub(crate) fn refusal(error: &Error, proof: Option<&Proof>) -> Response {
+    let (code, status, _) = error.code.forms();
+    let mut document = json!({ "code": code, "error": error.text });
+    if let Some(proof) = proof {
+        document["proof"] = json!(proof);
+    }
+    let mut response = response(&document);
+    *response.status_mut() = status;
+    if let Some(seconds) = error.code.retry_after() {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static(seconds));
+    }
+    if error.code == Code::Unauthorized {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    response
 }
 
 #[derive(Deserialize)]

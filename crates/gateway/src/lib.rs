@@ -10,6 +10,8 @@
 //! `commands` stands beside `json`. It has the routes of declared commands, and `openapi` their document.
 //! `streams` has the routes of events and consumers, in both protocols.
 //!
+//! [`public`] is the gateway for callers that do not trust it. Its calls take the way of `envelopes`.
+//!
 //! Another API, such as that of etcd, gives its [`Routes`] to [`serve_routes`], and uses [`Gateway::call`].
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
@@ -17,6 +19,7 @@
 mod admission;
 mod budget;
 mod commands;
+mod envelopes;
 mod error;
 mod feed;
 mod gateway;
@@ -28,6 +31,8 @@ mod normal_form;
 mod openapi;
 mod proof;
 mod protocol;
+mod proven_pages;
+pub mod public;
 mod quoted_keys;
 mod receipts;
 mod routes;
@@ -37,10 +42,12 @@ mod standard;
 mod streams;
 mod unread;
 mod unsent;
+pub mod webhooks;
 mod windows;
 mod words;
 
 pub use budget::Part;
+pub use envelopes::{Exchange, client_question};
 pub use error::{Code, Error};
 pub use feed::event_json;
 pub use gateway::{Answer, Call, Command, Config, DEADLINE, Gateway};

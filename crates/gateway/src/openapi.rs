@@ -3,11 +3,15 @@
 use serde_json::{Map, Value, json};
 use smr_commands::{Catalog, Listed, REFERENCE_PREFIX};
 use smr_crypto::Digest;
+use smr_wire::web::Allow;
 
-/// The key and the deadline are no parameters of the operations. Their values make valid arguments fail, for
-/// example with a reused key, and tools that test an API report that as a fault.
+/// The query is no parameter of the operations: a short deadline fails valid calls, and a proof changes the
+/// type of the result.
 const DESCRIPTION: &str = "Each operation executes one command of a replicated service. Calls with the same \
     header `Idempotency-Key` execute at most once. The query `deadline_ms=N` sets the time limit of a call.";
+
+const KEY: &str =
+    "A random text of at most 255 bytes, such as a UUID. A repeat of the call has the same one.";
 
 /// The status of each failure that an operation lists, and its meaning.
 const FAILURES: [(&str, &str); 3] = [
@@ -16,13 +20,30 @@ const FAILURES: [(&str, &str); 3] = [
     ("default", "`fault` and `unknown`: the command may have had effects. With other codes, it did not run."),
 ];
 
-pub(crate) fn document(service: &str, Catalog { commands, mut schemas }: Catalog) -> Value {
+/// Only the verbs that the web can reach, each with the callers that it allows.
+pub(crate) fn public_document(service: &str, mut catalog: Catalog) -> Value {
+    catalog.commands.retain(|_, listed| listed.allow.is_some());
+    let mut document = document(service, catalog.clone());
+    for (verb, listed) in &catalog.commands {
+        document["paths"][path_of(verb)]["post"]["security"] = match &listed.allow {
+            Some(Allow::Anyone) => json!([{}, { "bearer": [] }]),
+            Some(Allow::Roles(roles)) => roles.iter().map(|role| json!({ "bearer": [role] })).collect(),
+            _ => json!([{ "bearer": [] }]),
+        };
+    }
+    let description = "An API key of the service, or an access token of its provider.";
+    document["components"]["securitySchemes"] =
+        json!({ "bearer": { "type": "http", "scheme": "bearer", "description": description } });
+    document
+}
+
+pub(crate) fn document(service: &str, Catalog { commands, mut schemas, .. }: Catalog) -> Value {
     let mut failure = "GatewayFailure".to_owned();
     while schemas.contains_key(&failure) {
         failure.push('_');
     }
     let path = |(verb, listed): (&String, &Listed)| {
-        (format!("/v1/commands/{}", segment(verb)), json!({ "post": operation(verb, listed, &failure) }))
+        (path_of(verb), json!({ "post": operation(verb, listed, &failure) }))
     };
     let paths: Value = commands.iter().map(path).collect::<Map<_, _>>().into();
     let version = Digest::of("SMRCLOUD-GATEWAY-OPENAPI", &[json!([paths, schemas]).to_string().as_bytes()]);
@@ -37,7 +58,8 @@ pub(crate) fn document(service: &str, Catalog { commands, mut schemas }: Catalog
     })
 }
 
-fn operation(verb: &str, Listed { usage, description, arguments, result }: &Listed, failure: &str) -> Value {
+fn operation(verb: &str, listed: &Listed, failure: &str) -> Value {
+    let Listed { usage, description, arguments, result, .. } = listed;
     let content = |schema: &Value| json!({ "application/json": { "schema": schema } });
     let failure = content(&json!({ "$ref": format!("{REFERENCE_PREFIX}{failure}") }));
     let mut responses = json!({ "200": { "description": "The result.", "content": content(result) } });
@@ -50,23 +72,41 @@ fn operation(verb: &str, Listed { usage, description, arguments, result }: &List
         "operationId": verb,
         "summary": if summary.is_empty() { usage } else { summary },
         "description": rest.trim(),
+        "parameters": [
+            { "name": "Idempotency-Key", "in": "header", "description": KEY, "schema": { "type": "string" } },
+        ],
         "requestBody": { "required": is_required, "content": content(arguments) },
         "responses": responses,
     })
 }
 
-/// A verb as one segment of a path.
-fn segment(verb: &str) -> String {
+/// The verb is one segment.
+fn path_of(verb: &str) -> String {
     let encoded = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
     };
-    verb.bytes().map(encoded).collect()
+    format!("/v1/commands/{}", String::from_iter(verb.bytes().map(encoded)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_public_document_has_only_exposed_verbs_with_their_callers_and_the_key() {
+        let listed = json!({ "usage": "", "description": "", "arguments": {}, "result": {} });
+        let mut commands = json!({ "hidden": listed, "look": listed, "refund": listed });
+        commands["look"]["allow"] = json!("anyone");
+        commands["refund"]["allow"] = json!(["boss", "clerk"]);
+        let catalog = serde_json::from_value(json!({ "commands": commands, "schemas": {} })).unwrap();
+        let document = public_document("shop", catalog);
+        let operation = |verb| &document["paths"][path_of(verb)]["post"];
+        assert!(operation("hidden").is_null());
+        assert_eq!(operation("look")["security"][0], json!({}));
+        assert_eq!(operation("refund")["security"], json!([{ "bearer": ["boss"] }, { "bearer": ["clerk"] }]));
+        assert_eq!(operation("refund")["parameters"][0]["name"], "Idempotency-Key");
+    }
 
     #[test]
     fn verbs_and_schemas_of_the_application_keep_their_names() {

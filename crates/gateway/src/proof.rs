@@ -4,6 +4,7 @@ use serde::{Serialize, Serializer};
 use smr_client::Proven;
 use smr_crypto::merkle;
 use smr_crypto::threshold::{ServiceKey, ServiceSignature};
+use smr_wire::web::{Bound, Envelope};
 use smr_wire::{ClientId, Outcome, ReplyProof, RequestNumber, ServiceId, SessionId, Slot, encode};
 
 /// The input of a verifier: the facts that the client knows by itself, and the reply with its Merkle path.
@@ -11,15 +12,22 @@ use smr_wire::{ClientId, Outcome, ReplyProof, RequestNumber, ServiceId, SessionI
 pub struct Proof {
     service: ServiceId,
     service_key: ServiceKey,
-    client: ClientId,
-    session: SessionId,
-    number: RequestNumber,
+    #[serde(flatten)]
+    question: Question,
     #[serde(serialize_with = "hexadecimal")]
     outcome: Vec<u8>,
     slot: Slot,
     #[serde(flatten)]
     path: merkle::Path,
     signature: ServiceSignature,
+}
+
+/// The name of the question in the leaf.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Question {
+    Numbered { client: ClientId, session: SessionId, number: RequestNumber },
+    Whole { envelope: String },
 }
 
 impl Proof {
@@ -33,8 +41,16 @@ impl Proof {
             panic!("the client accepts signed replies only: {:?}", reply.proof);
         };
         let outcome = encode(&Outcome::Answer(reply.outcome));
-        let Proven { session, number, .. } = reply;
-        Proof { service, service_key, client, session, number, outcome, slot, path, signature }
+        let question = Question::Numbered { client, session: reply.session, number: reply.number };
+        Proof { service, service_key, question, outcome, slot, path, signature }
+    }
+
+    /// The proof that names its question. `None` if the service has not signed the outcome.
+    pub(crate) fn bound(service_key: ServiceKey, envelope: &Envelope, bound: &Bound) -> Option<Proof> {
+        let ReplyProof::Certified { slot, path, signature } = bound.proof.clone() else { return None };
+        let question = Question::Whole { envelope: hex::encode(encode(envelope)) };
+        let (service, outcome) = (envelope.service, encode(&bound.outcome));
+        Some(Proof { service, service_key, question, outcome, slot, path, signature })
     }
 
     /// The document, as the content of a file.

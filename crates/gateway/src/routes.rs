@@ -10,6 +10,7 @@ use axum::extract::{DefaultBodyLimit, Request};
 use axum::middleware::from_fn_with_state;
 use axum::response::Response;
 use axum::routing::{get, post};
+use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::Service;
@@ -86,7 +87,15 @@ impl Routes {
         }
     }
 
-    pub(crate) async fn respond(&self, request: Request<Incoming>, unsent: Unsent) -> Response {
+    pub(crate) fn handle(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        unsent: Unsent,
+    ) -> BoxFuture<'static, Response> {
+        Box::pin(async move { self.respond(request, unsent).await })
+    }
+
+    async fn respond(&self, request: Request<Incoming>, unsent: Unsent) -> Response {
         let (head, body) = request.map(ReadToEnd::new).into_parts();
         let protocol = Protocol::of(&head.headers);
         if let Err(error) = headers::refuse_browsers(&head, self.listen) {

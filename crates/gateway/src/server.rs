@@ -2,10 +2,15 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::Request;
+use axum::response::Response;
+use futures_util::future::BoxFuture;
+use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -14,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
+use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -72,7 +78,52 @@ pub async fn serve_routes(
     tls: Option<TlsAcceptor>,
     stop: impl Future<Output = ()>,
 ) {
-    let (routes, stopping) = (Arc::new(routes), watch::Sender::new(()));
+    let terms = Terms { first_request: None, head: IDLE, idle: routes.idle, requests: REQUESTS_MAX };
+    let routes = Arc::new(routes);
+    let accept = |_| {
+        let routes = Arc::clone(&routes);
+        let handler: Handler = Box::new(move |request, unsent| Arc::clone(&routes).handle(request, unsent));
+        Some(Accepted { handler, tls: tls.clone(), terms })
+    };
+    let close = async {
+        routes.give_up();
+        gateway.close().await;
+    };
+    listen(listener, accept, stop, close).await;
+}
+
+/// The treatment of one connection.
+pub(crate) struct Accepted {
+    pub(crate) handler: Handler,
+    pub(crate) tls: Option<TlsAcceptor>,
+    pub(crate) terms: Terms,
+}
+
+pub(crate) type Handler =
+    Box<dyn Fn(Request<Incoming>, Unsent) -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// The limits of one connection.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms {
+    /// Time for the head of the first request, if that is shorter.
+    pub(crate) first_request: Option<Duration>,
+    /// Time for the head of a request in HTTP/1.1, from the previous response on.
+    pub(crate) head: Duration,
+    /// Time without a new request after which the connection is closed, once its requests have ended.
+    pub(crate) idle: Duration,
+    /// Most requests in progress in HTTP/2.
+    pub(crate) requests: u32,
+}
+
+/// Serves the peers that `accept` admits until `stop`. After a time for the calls in progress, `close` has to
+/// end the remaining ones.
+pub(crate) async fn listen(
+    listener: TcpListener,
+    accept: impl Fn(IpAddr) -> Option<Accepted>,
+    stop: impl Future<Output = ()>,
+    close: impl Future<Output = ()>,
+) {
+    let stopping = watch::Sender::new(());
     let mut connections = JoinSet::new();
     let mut stop = pin!(stop);
     loop {
@@ -80,7 +131,9 @@ pub async fn serve_routes(
             () = &mut stop => break,
             Some(_) = connections.join_next() => {}
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => spawn(&mut connections, stream, tls.clone(), &routes, stopping.subscribe()),
+                Ok((stream, peer)) => if let Some(accepted) = accept(peer.ip().to_canonical()) {
+                    spawn(&mut connections, stream, accepted, stopping.subscribe());
+                },
                 Err(_) => sleep(ACCEPT_PAUSE).await,
             },
         }
@@ -88,22 +141,14 @@ pub async fn serve_routes(
     drop(listener);
     stopping.send_replace(());
     // Each connection holds a receiver until it ends.
-    if timeout(GRACE, stopping.closed()).await.is_err() {
-        routes.give_up();
-    }
+    let _unfinished = timeout(GRACE, stopping.closed()).await;
     // The service drops a session that is not given back.
-    let _late = timeout(CLOSING, async { tokio::join!(stopping.closed(), gateway.close()) }).await;
+    let _late = timeout(CLOSING, async { tokio::join!(stopping.closed(), close) }).await;
 }
 
 /// Neither generic nor async, so calls run in code of this crate. The caller of [`serve`] may be unoptimised.
-fn spawn(
-    tasks: &mut JoinSet<()>,
-    stream: TcpStream,
-    tls: Option<TlsAcceptor>,
-    routes: &Arc<Routes>,
-    stopping: watch::Receiver<()>,
-) {
-    let (routes, unsent) = (Arc::clone(routes), Unsent::default());
+fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, accepted: Accepted, stopping: watch::Receiver<()>) {
+    let (Accepted { handler, tls, terms }, unsent) = (accepted, Unsent::default());
     tasks.spawn(async move {
         let _ = prepare_for(&stream, STALL_MAX);
         let stream: Box<dyn Io> = match tls {
@@ -114,7 +159,7 @@ fn spawn(
             },
         };
         tokio::select! {
-            () = converse(stream, routes, &unsent, stopping) => {}
+            () = converse(stream, handler, terms, &unsent, stopping) => {}
             () = unsent.stalled(STALL_MAX) => {}
         }
     });
@@ -127,36 +172,47 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Io for T {}
 /// Serves one connection. Its errors concern only the caller, which sees them itself.
 async fn converse(
     stream: Box<dyn Io>,
-    routes: Arc<Routes>,
+    handler: Handler,
+    terms: Terms,
     unsent: &Unsent,
     mut stopping: watch::Receiver<()>,
 ) {
     let requested = Notify::new();
     let service = service_fn(|request| {
         requested.notify_one();
-        let (routes, unsent) = (Arc::clone(&routes), unsent.clone());
-        async move { Ok::<_, Infallible>(routes.respond(request, unsent).await) }
+        let response = handler(request, unsent.clone());
+        async move { Ok::<_, Infallible>(response.await) }
     });
-    let protocols = protocols();
+    let protocols = protocols(terms);
     let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
-    let idle = async { while timeout(routes.idle, requested.notified()).await.is_ok() {} };
+    let idle = async {
+        if let Some(limit) = terms.first_request {
+            timeout(limit, requested.notified()).await?;
+        }
+        while timeout(terms.idle, requested.notified()).await.is_ok() {}
+        Ok::<_, Elapsed>(())
+    };
     tokio::select! {
         _ = &mut connection => return,
         _ = stopping.changed() => {}
-        () = idle => {}
+        idle = idle => if idle.is_err() { return },
     }
     connection.as_mut().graceful_shutdown();
     let _ = timeout(DEADLINE_MAX, connection).await;
 }
 
-fn protocols() -> Builder<TokioExecutor> {
+fn protocols(terms: Terms) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(IDLE).max_buf_size(HEAD_BYTES_MAX as usize);
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(terms.head)
+        .max_buf_size(HEAD_BYTES_MAX as usize);
     builder
         .http2()
         .timer(TokioTimer::new())
         .keep_alive_interval(IDLE)
         .max_header_list_size(HEAD_BYTES_MAX)
-        .max_concurrent_streams(REQUESTS_MAX);
+        .max_concurrent_streams(terms.requests);
     builder
 }

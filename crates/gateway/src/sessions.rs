@@ -145,7 +145,7 @@ fn may_repeat(after: Duration, kept: Option<Duration>) -> bool {
     after < Duration::from_millis(SESSION_KEPT_MS) || kept >= Some(OUTLASTS_ANY_CALL)
 }
 
-fn is_lost(outcome: &Result<Proven, Failure>) -> bool {
+pub(crate) fn is_lost<T>(outcome: &Result<T, Failure>) -> bool {
     matches!(outcome, Err(Failure::Refused(Refusal::SessionGone | Refusal::Stale)))
 }
 

@@ -4,13 +4,13 @@ mod bookmark;
 mod reader;
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use serde::Deserialize;
@@ -33,37 +33,63 @@ use reader::Reader;
 /// A comment after this time without an event keeps proxies from ending the response.
 const QUIET_MAX: Duration = Duration::from_secs(15);
 
-/// `Last-Event-ID` takes precedence, because a client that connects again repeats its first URL.
 pub(crate) async fn subscribe(
     State(gateway): State<Arc<Gateway>>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Error> {
-    let from = match query.as_deref().unwrap_or_default() {
+    Ok(event_stream(events(gateway, &name, start(query.as_deref(), &headers)?, pending()).await?))
+}
+
+/// `Last-Event-ID` takes precedence, because a client that connects again repeats its first URL.
+pub(crate) fn start<'a>(query: Option<&'a str>, headers: &'a HeaderMap) -> Result<&'a str, Error> {
+    let from = match query.unwrap_or_default() {
         "" => "",
         query => query
             .strip_prefix("from=")
             .ok_or_else(|| Code::Invalid.because("the only parameter is `from`"))?,
     };
     let last = headers.get("last-event-id").map(|id| id.to_str().unwrap_or("?")).filter(|id| !id.is_empty());
-    let reader = Reader::open(gateway, &name, last.unwrap_or(from)).await?;
+    Ok(last.unwrap_or(from))
+}
+
+/// The server-sent events of a subscription, which lasts until `end` at most.
+pub(crate) async fn events(
+    gateway: Arc<Gateway>,
+    name: &str,
+    from: &str,
+    end: impl Future<Output = Error> + Send + 'static,
+) -> Result<BoxStream<'static, Bytes>, Error> {
+    let reader = Reader::open(gateway, name, from).await?;
     let open = format!("id: {0}\nevent: open\ndata: {{\"cursor\":\"{0}\"}}\n\n", reader.cursor());
-    let events = stream::unfold(Some(reader), async |reader| {
-        let mut reader = reader?;
-        Some(match timeout(QUIET_MAX, reader.next()).await {
-            Ok(Ok(events)) => {
-                (Vec::from_iter(events.iter().map(|it| it.text.as_bytes())).concat(), Some(reader))
-            }
-            Ok(Err(Error { code, text })) => {
+    let events = stream::unfold(Some((reader, Box::pin(end))), |state| async {
+        let (mut reader, mut end) = state?;
+        let next = tokio::select! {
+            biased;
+            error = &mut end => Err(error),
+            next = reader.next() => next,
+        };
+        Some(match next {
+            Ok(events) => (String::from_iter(events.iter().map(|it| it.text.as_str())), Some((reader, end))),
+            Err(Error { code, text }) => {
                 let end = json!({ "code": code.forms().0, "error": text, "cursor": reader.cursor() });
-                (format!("event: end\ndata: {end}\n\n").into_bytes(), None)
+                (format!("event: end\ndata: {end}\n\n"), None)
             }
-            Err(_) => (b":\n\n".to_vec(), Some(reader)),
         })
     });
-    let body = Body::from_stream(stream::iter([open.into_bytes()]).chain(events).map(Ok::<_, Infallible>));
-    Ok(([(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store")], body).into_response())
+    Ok(stream::iter([open]).chain(events).map(Bytes::from).boxed())
+}
+
+/// A response that proxies neither buffer nor end while it is quiet.
+pub(crate) fn event_stream(events: BoxStream<'static, Bytes>) -> Response {
+    let texts = stream::unfold(events, |mut events| async {
+        let text = timeout(QUIET_MAX, events.next()).await.unwrap_or(Some(Bytes::from_static(b":\n\n")))?;
+        Some((Ok::<_, Infallible>(text), events))
+    });
+    let headers =
+        [("content-type", "text/event-stream"), ("cache-control", "no-store"), ("x-accel-buffering", "no")];
+    (headers, Body::from_stream(texts)).into_response()
 }
 
 pub(crate) async fn consumers(

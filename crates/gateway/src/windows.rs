@@ -12,6 +12,9 @@
 //!
 //! A read that shares its request with a write enters the log. So reads and writes share a session last, and
 //! each kind leaves one to the other.
+//!
+//! A signed envelope can be sent again under another number, so the window does pass it. One that waits takes
+//! only its own place. A gateway sends either such envelopes or other commands.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +22,7 @@ use smr_app::declared::MARK;
 use smr_crypto::Digest;
 use smr_wire::Slot;
 use smr_wire::client::SESSION_WINDOW_MAX;
+use smr_wire::web::{Content, Envelope, Sender};
 
 /// Half of the sessions that a service gives to one key. The rest is for other gateways with that key.
 pub(crate) const SESSIONS: usize = 8;
@@ -39,6 +43,8 @@ const READING_REPLIES: u16 = 1024;
 
 pub(crate) const WINDOW: u16 = SESSION_WINDOW_MAX;
 
+const VERB: &str = "SMRCLOUD-GATEWAY-VERB";
+
 /// The commands in progress in all sessions.
 #[derive(Default)]
 pub(crate) struct Windows {
@@ -52,9 +58,22 @@ pub(crate) struct Windows {
 impl Windows {
     /// A place at which `command` can be sent at once.
     pub(crate) fn take(&mut self, command: &[u8]) -> Option<Place> {
-        let command = command.strip_prefix(MARK).unwrap_or(command);
-        let verb = command.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-        let verb = Digest::of("SMRCLOUD-GATEWAY-VERB", &[verb]);
+        self.place(Digest::of(VERB, &[verb_of(command)]), Sender::Client)
+    }
+
+    /// A read with a proof or a key takes a slot. It counts as another verb, and so stays with the writes.
+    pub(crate) fn take_for(&mut self, envelope: &Envelope) -> Option<Place> {
+        let verb = match &envelope.content {
+            Content::Call { once: None, command } if !envelope.wants_proof => {
+                Digest::of(VERB, &[verb_of(command)])
+            }
+            Content::Call { command, .. } => Digest::of(VERB, &[verb_of(command), b"with a slot"]),
+            _ => Digest::of(VERB, &[]),
+        };
+        self.place(verb, envelope.sender)
+    }
+
+    fn place(&mut self, verb: Digest, sender: Sender) -> Option<Place> {
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.all.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
         let is_read = self.reading.get(&verb).is_some_and(|left| *left > 0);
@@ -76,7 +95,7 @@ impl Windows {
             .filter(|(_, window)| window.room() > 0 && (may_spread || is_own(window)))
             .min_by_key(|(_, window)| rank(window))?;
         window.reads += usize::from(is_read);
-        Some(Place { session, is_read, position: window.push(verb), verb, seen: self.seen })
+        Some(Place { session, is_read, position: window.push(verb, sender), verb, seen: self.seen })
     }
 
     /// A command of the log has a later slot than each reply before it.
@@ -133,8 +152,8 @@ struct Window {
 struct Pending {
     verb: Digest,
     /// The oldest position in progress when this command came. The client may number concurrent commands in
-    /// any order, so the window counts from there.
-    floor: u64,
+    /// any order, so the window counts from there. `None` if the window passes the command.
+    floor: Option<u64>,
 }
 
 impl Window {
@@ -143,23 +162,57 @@ impl Window {
     }
 
     fn room(&self) -> u64 {
-        u64::from(WINDOW) - self.oldest().map_or(0, |oldest| self.next - oldest.floor)
+        let floor = self.oldest().and_then(|oldest| oldest.floor);
+        u64::from(WINDOW) - floor.map_or(self.pending.len() as u64, |floor| self.next - floor)
     }
 
-    fn push(&mut self, verb: Digest) -> u64 {
+    fn push(&mut self, verb: Digest, sender: Sender) -> u64 {
         let position = self.next;
         let floor = self.pending.keys().next().copied().unwrap_or(position);
-        self.pending.insert(position, Pending { verb, floor });
+        self.pending.insert(position, Pending { verb, floor: (sender == Sender::Client).then_some(floor) });
         self.next += 1;
         position
     }
 }
 
+fn verb_of(command: &[u8]) -> &[u8] {
+    command.strip_prefix(MARK).unwrap_or(command).split(u8::is_ascii_whitespace).next().unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use smr_commands::form::named;
+    use smr_crypto::PublicKey;
+    use smr_wire::ServiceId;
 
     use super::*;
+    use crate::client_question;
+
+    fn signed(verb: &str) -> Envelope {
+        let question = client_question(ServiceId(Digest::default()), named(verb, "{}"));
+        Envelope { sender: Sender::Login(PublicKey([1; 32])), wants_proof: false, ..question }
+    }
+
+    #[test]
+    fn a_signed_envelope_that_waits_takes_only_its_own_place() {
+        let (mut windows, pay) = (Windows::default(), signed("pay"));
+        while let Some(quick) = windows.take_for(&pay) {
+            windows.release(quick);
+            windows.take_for(&pay);
+        }
+        assert_eq!(windows.pending(), VERB_SESSIONS_MAX * usize::from(WINDOW));
+    }
+
+    #[test]
+    fn envelopes_count_by_their_verb_and_a_read_with_a_proof_is_a_write() {
+        let mut windows = Windows::default();
+        let first = windows.take_for(&signed("browse")).unwrap();
+        windows.note_reply(first, Slot(0));
+        let later = [signed("browse"), Envelope { wants_proof: true, ..signed("browse") }, signed("order")];
+        let places = later.map(|envelope| windows.take_for(&envelope).unwrap());
+        let kinds = places.map(|place| (place.is_read, place.session == first.session));
+        assert_eq!(kinds, [(true, true), (false, false), (false, false)]);
+    }
 
     #[test]
     fn commands_that_wait_fill_their_share_and_others_continue() {

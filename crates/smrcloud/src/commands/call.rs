@@ -2,6 +2,7 @@
 
 mod declared;
 mod kv;
+mod question;
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
@@ -17,17 +18,18 @@ use serde::Serialize;
 use smr_app::builtin::{self, Builtin};
 use smr_app::declared::has_traceback;
 use smr_app::usage;
-use smr_client::{Client, Failure, Proven, Trouble as Obstacle};
+use smr_client::{Client, Failure, Trouble as Obstacle};
 use smr_crypto::threshold::ServiceKey;
 use smr_gateway::{Proof, command_of};
 use smr_plan::Application;
 use smr_text::units::{HOUR_MS, Kind, Quantity, SECOND_MS};
 use smr_wire::client::ProofKind;
-use smr_wire::{ClientId, Refusal, Slot};
+use smr_wire::{ClientId, Descriptor, Refusal, Slot};
 use tokio::time::{Instant, sleep};
 
 use self::declared::Marked;
 use self::kv::Answered;
+use self::question::Named;
 use crate::arguments::duration;
 use crate::callee::Callee;
 use crate::client_key::ClientKey;
@@ -64,6 +66,9 @@ pub(crate) struct Call {
     /// replaced. For services with `against = "crash"`, see docs/clients.md.
     #[arg(long, value_name = "FILE")]
     proof: Option<PathBuf>,
+    /// Let that proof name the command too. Each service gives such a proof, also for a refusal or a fault.
+    #[arg(long, requires = "proof")]
+    question: bool,
     /// Time limit, such as 500ms or 2m, at most 1h. A number alone is seconds.
     #[arg(long, value_name = "TIME", default_value = "30s")]
     #[arg(value_parser = duration(TIMEOUT), allow_hyphen_values = true)]
@@ -105,14 +110,24 @@ struct Answer {
     verified: bool,
 }
 
+/// A verified outcome; see [`Answered`].
+struct Replied {
+    /// A fault can have a proof too.
+    answer: Result<Vec<u8>, Trouble>,
+    found: Option<bool>,
+    next: Option<String>,
+    slot: Slot,
+    proof: Option<Proof>,
+}
+
 impl Call {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let callee = Callee::that_answers(&self.service)?;
-        let (service, service_key) = (callee.descriptor.service, callee.descriptor.service_key);
-        if self.proof.is_some() && callee.descriptor.proofs.contains(&ProofKind::Channel) {
+        let service_key = callee.descriptor.service_key;
+        if self.proof.is_some() && !self.question && callee.descriptor.proofs.contains(&ProofKind::Channel) {
             return Err(Trouble::new(format!("{} gives no proofs of its replies", callee.descriptor.name)).help(
                 "with `against = \"crash\"`, the client trusts the replica that answers; `against = \"byzantine\"` gives \
-                 proofs, and so does `certified_replies` (docs/clients.md). Nothing was executed",
+                 proofs, and so do --question and `certified_replies` (docs/clients.md). Nothing was executed",
             ));
         }
         let warning = self.joined_words(&callee);
@@ -132,16 +147,18 @@ impl Call {
         });
         // A name may still be looked up, or a pipe opened. That cannot be interrupted.
         runtime.shutdown_background();
-        let ((out, proof_file), Answered { certified, answer, found, next }) = asked?;
+        let ((out, proof_file), Replied { answer, found, next, slot, proof }) = asked?;
         let is_piped = out.iter().chain(&proof_file).any(|file| file.target == Target::Stdout);
-        let slot = certified.slot;
-        let client = ClientId(key.identity().public());
-        let proof = proof_file.as_ref().map(|_| Proof::new(service, service_key, client, certified));
         // The answer is shown even if its proof cannot be written.
         let proven = match (proof_file, &proof) {
             (Some(file), Some(proof)) => file.replace(proof.json().as_bytes()),
             _ => Ok(()),
         };
+        let answer = answer.inspect_err(|_| {
+            if let Err(unwritten) = &proven {
+                output.warning(&unwritten.to_string());
+            }
+        })?;
         let is_error = found.is_none() && smr_wire::client::is_error(&answer);
         let bytes = out.as_ref().map(|_| answer.len());
         let (reply, reply_hex) = match out {
@@ -194,45 +211,72 @@ impl Call {
         key: &ClientKey,
         command: Vec<u8>,
         output: Output,
-    ) -> Result<Answered, Trouble> {
-        let (builtin, name) = (callee.builtin(), callee.descriptor.name.clone());
+    ) -> Result<Replied, Trouble> {
+        let descriptor @ Descriptor { name, service, service_key, .. } = &callee.descriptor;
         let until = Instant::now() + self.timeout;
         let marked = Marked::of(&callee, &self.arguments());
-        let (client, answer) = loop {
+        if self.question {
+            let call = async |client: &Client| {
+                question::ask(client, descriptor, marked.as_ref(), command.clone(), until).await
+            };
+            let (client, named) = self.in_session(descriptor, key, call, until, output).await?;
+            client.close().await;
+            let Named { answer, proof, slot } =
+                named.map_err(|failure| explain(&failure, name))?.ok_or_else(|| {
+                    Trouble::new("--question needs the rules of release 0.4.0")
+                        .help("`smrcloud up` upgrades the service; nothing was executed")
+                })?;
+            let answer = answer.map_err(|failure| explain(&failure, name));
+            return Ok(Replied { answer, found: None, next: None, slot, proof: Some(proof) });
+        }
+        let call = async |client: &Client| match &marked {
+            Some(marked) => marked.call(client, command.clone(), until).await,
+            None => client.call_proven(command.clone()).await,
+        };
+        let (client, answer) = self.in_session(descriptor, key, call, until, output).await?;
+        let answered = match callee.builtin() {
+            Some(Builtin { name: "kv", .. }) => kv::complete(&client, name, &command, answer, until).await,
+            _ => answer.map(Answered::from).map_err(|failure| explain(&failure, name)),
+        };
+        client.close().await;
+        let Answered { certified, answer, found, next } = answered?;
+        let (slot, client) = (certified.slot, ClientId(key.identity().public()));
+        let proof = self.proof.as_ref().map(|_| Proof::new(*service, *service_key, client, certified));
+        Ok(Replied { answer: Ok(answer), found, next, slot, proof })
+    }
+
+    /// Makes the `call` as soon as the service has room for a session.
+    async fn in_session<T>(
+        &self,
+        descriptor: &Descriptor,
+        key: &ClientKey,
+        call: impl AsyncFn(&Client) -> Result<T, Failure>,
+        until: Instant,
+        output: Output,
+    ) -> Result<(Client, Result<T, Failure>), Trouble> {
+        loop {
             let left = until.saturating_duration_since(Instant::now()).as_millis();
             let deadline_ms = u64::try_from(left).unwrap_or(u64::MAX).max(1);
             let config = smr_client::Config { deadline_ms, ..smr_client::Config::default() };
-            let client = services::client(callee.descriptor.clone(), key, config)?;
-            let call = async {
-                match &marked {
-                    Some(marked) => marked.call(&client, command.clone(), until).await,
-                    None => client.call_proven(command.clone()).await,
-                }
-            };
-            let answer = self.answer(&client, &name, call, output).await;
+            let client = services::client(descriptor.clone(), key, config)?;
+            let answer = self.answer(&client, &descriptor.name, call(&client), output).await;
             let is_full = matches!(answer, Err(Failure::Refused(Refusal::Full)));
             if !is_full || Instant::now() + ROOM_PAUSE >= until {
-                break (client, answer);
+                return Ok((client, answer));
             }
             // A key has few sessions, and other calls with the same key close theirs soon.
             sleep(ROOM_PAUSE).await;
-        };
-        let answered = match builtin {
-            Some(Builtin { name: "kv", .. }) => kv::complete(&client, &name, &command, answer, until).await,
-            _ => answer.map(Answered::from).map_err(|failure| explain(&failure, &name)),
-        };
-        client.close().await;
-        answered
+        }
     }
 
     /// The answer of the service. A user learns early that the service is busy.
-    async fn answer(
+    async fn answer<T>(
         &self,
         client: &Client,
         name: &str,
-        answer: impl Future<Output = Result<Proven, Failure>>,
+        answer: impl Future<Output = Result<T, Failure>>,
         output: Output,
-    ) -> Result<Proven, Failure> {
+    ) -> Result<T, Failure> {
         tokio::pin!(answer);
         // The time counts from the start of the call, because under load even the first `Busy` takes seconds.
         let busy_for_long = async { tokio::join!(sleep(BUSY_NOTE_AFTER), client.busy()) };

@@ -1,11 +1,13 @@
 //! `smrcloud gateway`: lets programs call a service over HTTP and gRPC.
 
+pub(crate) mod public;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Command, FromArgMatches};
+use clap::{ArgGroup, Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustls::ServerConfig;
 use serde::Serialize;
@@ -24,6 +26,8 @@ use crate::services;
 use crate::stop::Stop;
 
 #[derive(Args)]
+#[command(group(ArgGroup::new("with_tls").args(["etcd", "public"])))]
+#[command(group(ArgGroup::new("of_web").args(["origin", "proxy", "limit"]).multiple(true).requires("public")))]
 pub(crate) struct Gateway {
     /// The service's name, or a file of `smrcloud descriptor --full`.
     pub(super) service: String,
@@ -33,8 +37,16 @@ pub(crate) struct Gateway {
     /// Serve etcd's v3 API at this IP address and port instead, for a service with `builtin = "etcd"`.
     #[arg(long, value_name = "ADDR", conflicts_with_all = ["listen", "keys_for", "keys_bytes"])]
     etcd: Option<SocketAddr>,
-    /// Serve that API with TLS, with this certificate and its chain, in PEM.
-    #[arg(long, value_name = "FILE", requires_all = ["etcd", "tls_key"])]
+    /// Serve the web instead: only the verbs and streams with `allow`, for a service with [web].
+    #[arg(long, conflicts_with_all = ["keys_for", "keys_bytes", "tls_client_ca"])]
+    public: bool,
+    /// Let pages of this origin call, besides those in [web], which a descriptor file lacks. May be repeated.
+    #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = smr_plan::description::origin)]
+    origin: Vec<String>,
+    #[command(flatten)]
+    access: public::Access,
+    /// Serve --etcd or --public with TLS, with this certificate and its chain, in PEM.
+    #[arg(long, value_name = "FILE", requires_all = ["with_tls", "tls_key"])]
     tls_cert: Option<PathBuf>,
     /// The key of that certificate, in PEM.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
@@ -43,7 +55,8 @@ pub(crate) struct Gateway {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_client_ca: Option<PathBuf>,
     /// Call with the client key in this file, which `smrcloud key FILE` makes. Without a key, the gateway
-    /// uses gateway.key in the home of smrcloud, and makes it at its first start.
+    /// uses gateway.key in the home of smrcloud, and makes it at its first start. A public gateway uses the
+    /// key that its service has for that.
     #[arg(long, value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
     /// Keep an idempotency key for this long after its call has ended, at most 7d. A number alone is seconds.
@@ -82,6 +95,12 @@ struct Ready {
 
 impl Gateway {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
+        // Each connection is a file. If the limit stays low, further callers wait.
+        let files = getrlimit(Resource::Nofile);
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
+        if self.public {
+            return public::run(&self, output).map(|()| ExitCode::SUCCESS);
+        }
         let (config, tls) = (self.config(self.callee()?), self.tls()?);
         let key = match &self.key {
             Some(file) => ClientKey::of(Some(file))?,
@@ -93,9 +112,6 @@ impl Gateway {
                 ClientKey::fresh()
             })?,
         };
-        // Each connection is a file. If the limit stays low, further callers wait.
-        let files = getrlimit(Resource::Nofile);
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files });
         let runtime = services::runtime()?;
         let served = runtime.block_on(async {
             let stop = Stop::listen();
@@ -124,11 +140,12 @@ impl Gateway {
     }
 
     fn tls(&self) -> Result<Option<ServerConfig>, Trouble> {
-        let own = self.tls_cert.clone().zip(self.tls_key.clone());
-        let server = |(certificate, key)| {
-            pem::server(&Credentials { certificate, key }, self.tls_client_ca.as_deref())
-        };
-        own.map(server).transpose().map_err(Trouble::new)
+        let server = |own| pem::server(&own, self.tls_client_ca.as_deref());
+        self.credentials().map(server).transpose().map_err(Trouble::new)
+    }
+
+    fn credentials(&self) -> Option<Credentials> {
+        Some(Credentials { certificate: self.tls_cert.clone()?, key: self.tls_key.clone()? })
     }
 
     fn config(&self, callee: Callee) -> Config {

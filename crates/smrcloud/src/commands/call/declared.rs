@@ -65,6 +65,6 @@ impl Marked {
     }
 }
 
-fn reaches_no_handler(reply: &[u8]) -> bool {
+pub(super) fn reaches_no_handler(reply: &[u8]) -> bool {
     reply == UNDECLARED || reply.strip_prefix(ERROR_PREFIX) == Some(NO_SUCH_VERB.as_bytes())
 }

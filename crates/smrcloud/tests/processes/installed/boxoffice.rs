@@ -26,6 +26,16 @@ booked = book.sync(client=client, body=BookBody(hold=held.number, name="Ann"))
 print(booked.name, booked.seats)
 "#;
 
+/// No schema can say that each call needs a key of its own.
+const FRESH_KEYS: &str = r#"
+import schemathesis, uuid
+
+@schemathesis.hook
+def before_call(ctx, case, kwargs):
+    if "Idempotency-Key" in (case.headers or {}):
+        case.headers["Idempotency-Key"] = str(uuid.uuid4())
+"#;
+
 fn boxoffice() -> Project {
     let project = with_wheel();
     project.run(&format!("cp -R '{}'/examples/boxoffice/. .", repository().display()));
@@ -46,7 +56,9 @@ fn extended_public_tools_find_no_fault_in_the_openapi_document_and_book_a_seat()
          --fail-on-warning"
     ));
     assert_eq!(tools(&format!("python3 -c '{CLIENT}' {url}")), "Ann [7]");
-    println!("{}", tools(&format!("schemathesis run {url}/v1/openapi.json --checks all")));
+    project.write("../tools/keys.py", FRESH_KEYS);
+    let run = format!("SCHEMATHESIS_HOOKS=keys schemathesis run {url}/v1/openapi.json --checks all");
+    println!("{}", tools(&run));
 }
 
 /// Each acknowledged booking by its number: the show, the seats and the name.
