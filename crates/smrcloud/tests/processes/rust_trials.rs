@@ -20,9 +20,14 @@ fn rust_passes_the_conformance_scripts_for_types_users_and_releases() {
     let refusal = "the state after slot 4: the snapshot cannot be used: key `free` of `prices`";
     let script = include_str!("../../../../sdk/conformance/releases/releases.txt");
     std::fs::write(&releases, script.replacen("key `debt`", refusal, 1)).expect("a file");
+    // A Rust handler always declares the type of its result.
+    let users = tempfile::NamedTempFile::new().expect("a file");
+    let script = include_str!("../../../../sdk/conformance/users/users.txt");
+    std::fs::write(&users, script.replace(r#""result":{}"#, r#""result":{"type":"string"}"#))
+        .expect("a file");
     for output in [
         tried(&typed, "stub", "typed"),
-        tried(&["users"], "stub", "users"),
+        tried(&[&users], "stub", "users"),
         tried(&[&releases], "stub", "releases"),
     ] {
         assert!(output.status.success(), "{output:?}");
