@@ -4,12 +4,14 @@
 //! - [`pem`]: TLS with certificates, for other peers;
 //! - [`frame`]: messages on a channel;
 //! - [`address`]: addresses as people write them;
-//! - [`dial`]: TCP connections to them, which notice that the other machine has vanished.
+//! - [`dial`]: TCP connections to them, which notice that the other machine has vanished;
+//! - [`outbound`]: HTTP requests to URLs that others have chosen.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 pub mod address;
 pub mod dial;
 pub mod frame;
+pub mod outbound;
 pub mod pem;
 pub mod tls;
