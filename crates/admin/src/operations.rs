@@ -15,6 +15,7 @@ pub mod rollback;
 pub mod status;
 mod timers;
 pub mod upgrade;
+pub mod users;
 mod wish;
 pub mod withdraw;
 
@@ -34,6 +35,11 @@ pub fn list(all: &mut impl List) {
     all.request::<withdraw::Withdraw>();
     all.request::<admit::Admit>();
     all.request::<upgrade::Upgrade>();
+    all.request::<users::ListUsers>();
+    all.request::<users::IssueKey>();
+    all.request::<users::RevokeKey>();
+    all.request::<users::RevokeUser>();
+    all.request::<users::UnblockUser>();
     all.command::<replace::Replace>(CHANGE);
     all.command::<refresh::Refresh>(CHANGE);
     all.command::<brake::Pause>(RECOVER);

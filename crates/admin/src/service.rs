@@ -107,7 +107,7 @@ impl Service<'_> {
         serde_json::from_str(self.follower.memo()?).ok()
     }
 
-    fn shown(&self, text: &str) -> String {
+    pub(crate) fn shown(&self, text: &str) -> String {
         self.customer.map_or_else(|| text.to_owned(), |customer| (customer.shown)(text))
     }
 }

@@ -14,6 +14,7 @@ pub mod rekey;
 pub mod releases;
 pub(crate) mod remove;
 pub mod scheduler;
+pub mod users;
 
 use std::time::Duration;
 

@@ -29,6 +29,7 @@ pub mod status;
 pub(crate) mod targets;
 pub(crate) mod trend;
 pub(crate) mod usage;
+pub(crate) mod web;
 mod witnesses;
 
 use std::collections::BTreeMap;

@@ -25,6 +25,7 @@ pub(crate) mod memory;
 pub(crate) mod method;
 pub(crate) mod news;
 mod orders;
+mod policy;
 pub(crate) mod preparation;
 pub(crate) mod recovery;
 mod release;
@@ -74,6 +75,8 @@ pub(crate) enum Goal {
     Change(Box<Record>),
     /// The replicas accept the administrator's next key.
     Rekey,
+    /// The log has the API keys, the revoked users and the gateways of the record.
+    Policy,
     /// The service stays as it is wanted. This goal is never reached.
     Supervise,
     /// The same, with the steps that need no key of the administrator.
@@ -143,6 +146,7 @@ impl Planner {
             Goal::Change(before) => round.change(before),
             Goal::Recover(attempt) => round.settle_attempt(attempt),
             Goal::Rekey => round.rekey(),
+            Goal::Policy => round.await_policy(),
             Goal::Supervise | Goal::Zone => round.supervise(),
         });
         // The user has yet to confirm a rescue.
@@ -222,7 +226,7 @@ impl Planner {
                 Some(Progress::NotStarted { replica: replica.index(), why: error.to_string() }.into())
             }
             (Goal::Up(startup), _) => return startup.failed(step, error),
-            (Goal::Recover(_) | Goal::Change(_) | Goal::Rekey, _) => return Err(error),
+            (Goal::Recover(_) | Goal::Change(_) | Goal::Rekey | Goal::Policy, _) => return Err(error),
         };
         Ok(Recovery::Continue(news))
     }

@@ -142,7 +142,7 @@ impl<'a, E: Executor> Reconciler<'a, E> {
                 Goal::Up(_) if wait == Some(Wait::Performed) => continue,
                 Goal::Up(_) if wait == Some(Wait::Staged) => 200,
                 Goal::Up(_) | Goal::Recover(_) => 20,
-                Goal::Change(_) | Goal::Rekey => 100,
+                Goal::Change(_) | Goal::Rekey | Goal::Policy => 100,
                 Goal::Supervise | Goal::Zone => 1000,
             };
             self.executor.pause(Duration::from_millis(pause_ms).max(self.observer.rest())).await;

@@ -26,6 +26,8 @@ pub(crate) mod revision;
 pub(crate) mod rules;
 pub mod service;
 pub mod statement;
+pub(crate) mod users;
+pub(crate) mod web;
 
 use smr_crypto::IdentityKey;
 use smr_replica::{Genesis, Reconfiguration};

@@ -11,7 +11,7 @@ use smr_text::words::{WIDTH, wrap};
 use crate::cost::ProgramCost;
 use crate::description::{
     Application, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients, Durability, FAULTS_MAX,
-    FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware,
+    FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware, Web, Webhook,
 };
 use crate::place::{Place, PlaceName};
 use crate::wishes::{Hazard, Wishes};
@@ -85,6 +85,17 @@ pub struct Blueprint {
     /// None: the description does not say, and an existing service keeps its schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<Backups>,
+    /// None: no public gateway reaches the service, also if it had `[web]` before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web: Option<Web>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub webhooks: Vec<Webhook>,
+    /// Only an offer sets it: the key with which it reads the streams of `webhooks`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub webhook_client: Option<PublicKey>,
+    /// Only an offer sets it: replicas fetch keys through [this guard](smr_transport::outbound::Guard::public_and).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private_hosts: Option<Vec<String>>,
     /// What the service promises.
     #[serde(default, skip_serializing_if = "Wishes::is_empty")]
     pub wishes: Wishes,
@@ -101,7 +112,14 @@ impl Blueprint {
     /// What each client may do, by its key. None: every client may do everything.
     #[must_use]
     pub fn rights(&self) -> Option<BTreeMap<PublicKey, Right>> {
-        self.clients.as_ref().and_then(Clients::rights)
+        let mut rights = self.clients.as_ref()?.rights()?;
+        rights.extend(self.webhook_client.map(|key| (key, Right::All)));
+        Some(rights)
+    }
+
+    /// Removes `[web]`, the webhooks, and what an offer adds for them.
+    pub fn clear_web(&mut self) {
+        (self.web, self.webhooks, self.webhook_client, self.private_hosts) = Default::default();
     }
 
     /// None: the supervisor takes no backups.
@@ -378,7 +396,7 @@ enum BadBlueprint {
 const WINDOW_SLOTS_MAX: u64 = 128;
 
 /// Choices in the short form.
-const SHORT: [&str; 12] = [
+const SHORT: [&str; 13] = [
     "application",
     "confirm",
     "protocol",
@@ -388,6 +406,7 @@ const SHORT: [&str; 12] = [
     "durability",
     "placement",
     "clients",
+    "web",
     "settings",
     "backups",
     "rejuvenation",

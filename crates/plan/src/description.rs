@@ -22,6 +22,10 @@
 //! clients = ["d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"]
 //! # or: clients = "all"
 //! # or a section [access.clients] with lines like: alice = { key = "...", may = "read" }
+//! [web]                      # may be left out: then no public gateway reaches the service
+//! origins = ["https://shop.example.org"]
+//! issuer = "https://id.example.org"
+//! client_id = "shop"
 //! [settings]                 # may be left out: then all settings stay as they are
 //! patience_ms = 800          # or "0.8s"
 //! [backups]                  # may be left out: then the schedule stays as it is
@@ -49,6 +53,8 @@ mod reader;
 mod rules;
 mod scheduler;
 mod settings;
+mod web;
+mod webhooks;
 mod wishes;
 
 use std::collections::BTreeMap;
@@ -75,6 +81,8 @@ pub use places::parse_places;
 pub use rules::StatedRules;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;
+pub use web::{OpenId, Web, origin};
+pub use webhooks::Webhook;
 
 /// A service description without errors. Only [`Description::parse`] creates it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,6 +124,10 @@ pub struct Description {
     /// Places for replicas, in the order of the text. Empty: all replicas run on this machine.
     pub places: Vec<Place>,
     pub dev: Dev,
+    pub web: Option<Web>,
+    pub webhooks: Vec<Webhook>,
+    /// Whether a customer of an offer has written it.
+    pub(crate) is_offered: bool,
     /// Positions for errors of the planner.
     pub(crate) spans: Spans,
 }
@@ -132,6 +144,7 @@ pub(crate) struct Spans {
     pub(crate) trusted_hardware: Option<Span>,
     /// The first place.
     pub(crate) places: Option<Span>,
+    pub(crate) unaccepted_bearers: Option<Span>,
 }
 
 /// Largest f of a service. Every replica sends to every other, so a Byzantine service of 16 replicas already
@@ -205,6 +218,9 @@ impl Description {
         let backups =
             backups.and_then(|_| backups::backups(&mut reader, durability, trusted_hardware, &wishes));
         let dev = dev::dev(&mut reader);
+        let web = web::web(&mut reader, clients.as_ref(), offer);
+        let unaccepted_bearers = web::unaccepted_bearers(&mut reader, web.as_ref());
+        let webhooks = webhooks::webhooks(&mut reader);
 
         let may_lie =
             trusted_hardware.is_some() || wishes.survives.iter().any(|hazard| hazard.is_byzantine());
@@ -239,6 +255,7 @@ impl Description {
                     against: against_at,
                     trusted_hardware: trusted_hardware_at,
                     places: places_at,
+                    unaccepted_bearers,
                 },
                 protocol: protocol.map(|found| (found.value.to_owned(), found.span)),
                 clients,
@@ -247,6 +264,9 @@ impl Description {
                 backups,
                 places,
                 dev,
+                web,
+                webhooks,
+                is_offered: offer.is_some(),
             })
         })();
         let read = match offer {

@@ -26,6 +26,7 @@ mod scheduler;
 mod search;
 mod sites;
 mod text;
+mod web;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -99,15 +100,21 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         clients: description.clients.clone(),
         settings: description.settings.clone(),
         backups,
+        web: description.web.clone(),
+        webhooks: description.webhooks.clone(),
+        webhook_client: None,
+        private_hosts: None,
         wishes: description.wishes.clone(),
         cost: program::Basis::of(description, facts).of_commands().cloned(),
         choices: Vec::new(),
         warnings: Vec::new(),
     };
+    web::check_bearers(description, &blueprint)?;
     blueprint.choices = reasons::choices(&blueprint, &protocol, description);
     blueprint.choices.extend(confirmation::reason(&blueprint, &protocol, description, facts));
     blueprint.warnings = reasons::warnings(&blueprint, &protocol, description, facts);
     blueprint.warnings.extend(load_warning(description, facts, &blueprint));
+    blueprint.warnings.extend(web::warning(description));
     Ok(blueprint)
 }
 

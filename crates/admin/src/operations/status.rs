@@ -4,6 +4,7 @@ mod command_times;
 pub mod consumers;
 mod core_use;
 mod promises;
+mod web;
 mod words;
 
 use std::time::Duration;

@@ -381,6 +381,7 @@ async fn create(
     let record = Record {
         has_initial_state: options.initial.is_some(),
         recovery: recovery.map(Box::new),
+        users: options.users.clone(),
         fuzzed_cost: described.fuzzed_cost(service.home()),
         ..Record::new(blueprint.clone())
     };

@@ -13,7 +13,7 @@ use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_plan::ServiceName;
 
-use super::{locked, running_record};
+use super::{locked, running_record, users};
 use crate::inventory::collection::check_current;
 use crate::planner::news::Progress;
 use crate::planner::{Goal, Planner};
@@ -41,7 +41,7 @@ pub async fn rekey(
     options: &DeployOptions,
     provider: &dyn Provider,
 ) -> Result<Rekeyed, DeployError> {
-    let _lock = locked(service).await?;
+    let lock = locked(service).await?;
     let record = running_record(service)?;
     service.signer(&record)?;
     check_current(service, &record, provider).await?;
@@ -49,5 +49,10 @@ pub async fn rekey(
     let (mut planner, mut executor) =
         (Planner::new(Goal::Rekey), Administrator::new(service, options, provider));
     Reconciler::new(&mut planner, service, &mut executor, &mut |_: Progress| {}).run().await?;
+    drop(lock);
+    // The key of the public gateways follows from the administrator's.
+    if record.blueprint.web.is_some() {
+        users::bring_into_force(service, options, provider).await?;
+    }
     Ok(Rekeyed { name: service.name().clone(), administrator: service.administrator()?.public() })
 }

@@ -26,6 +26,7 @@ use crate::inventory::problem::Watch;
 use crate::inventory::promises::Promise;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
+use crate::inventory::web::WebUse;
 use crate::state::record::{Record, ReplicaRecord};
 use crate::state::service::ServiceDir;
 
@@ -40,6 +41,8 @@ pub struct ServiceStatus {
     /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
     /// replicas answer.
     pub rights: Option<Rights>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub web: Option<WebUse>,
     /// `None` if too few replicas report it.
     pub state: Option<StateUse>,
     /// `None` if the service has no schedule of backups.
@@ -173,6 +176,7 @@ impl ServiceStatus {
             cost: CommandCost::of(record, &reports),
             consumers: consumers(&diagnosis),
             streams: streams(&diagnosis),
+            web: WebUse::of(record, &diagnosis.replicas),
             group: diagnosis,
             replicas,
             programs: programs.unwrap_or_default(),

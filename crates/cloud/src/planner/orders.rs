@@ -10,7 +10,7 @@ use smr_replica::{NewAdministrator, NewRights, NewScheduling, NewSettings, Upgra
 use super::round::{Condition, Planned, Round};
 use super::step::Step;
 use super::wait::Wait;
-use super::{release_orders, rights, settings};
+use super::{policy, release_orders, rights, settings};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::given_up;
 use crate::inventory::problem::Watch;
@@ -27,6 +27,7 @@ impl Round<'_> {
     pub(super) fn send_orders(&mut self) -> Planned {
         self.order_program()?;
         self.order_settings()?;
+        self.order_policy()?;
         self.order_rights().map(drop)
     }
 
@@ -81,6 +82,7 @@ impl Round<'_> {
     }
 
     pub(super) fn order_rights(&mut self) -> Planned<rights::Standing> {
+        self.record.note_relay(self.wanted.signer.as_ref());
         let standing = rights::standing(&self.record, self.replicas);
         if let rights::Standing::Due(rights) = standing.clone() {
             let (signer, service) = self.signer()?;
@@ -124,10 +126,12 @@ impl Round<'_> {
 
 /// Whether `up` has work in a service whose replicas all run as described.
 pub(crate) fn are_orders_due(wanted: &Wanted, diagnosis: &Diagnosis) -> bool {
-    let (record, replicas) = (&wanted.record, &diagnosis.replicas);
+    let (record, replicas) = (&mut wanted.record.clone(), &diagnosis.replicas);
+    record.note_relay(wanted.signer.as_ref());
     let settings = settings::standing(wanted.genesis.as_ref(), record, replicas);
     let is_due = replicas.iter().any(|replica| replica.waits() || replica.is_unreleased())
         || matches!(settings, settings::Standing::Due(_))
+        || matches!(policy::standing(record, replicas), rights::Standing::Due(_))
         || matches!(rights::standing(record, replicas), rights::Standing::Due(_));
     // No supervisor restarts a replica whose replay differs.
     replicas.iter().any(ReplicaHealth::replay_differs)

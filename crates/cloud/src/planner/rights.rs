@@ -14,11 +14,11 @@ use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
 use crate::state::record::Record;
 
-/// How far the log is with the clients of the description.
+/// How far the log is with a part of the record.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
+pub(crate) enum Standing<T = Rights> {
     /// The administrator has to sign these.
-    Due(Rights),
+    Due(T),
     /// The log has them.
     InForce,
     /// Too few replicas answer, or the service has yet to reach the version that has them.
@@ -32,8 +32,11 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
     if record.blueprint.clients.is_none() {
         return Standing::InForce;
     }
-    let clients = record.blueprint.rights();
-    match Reports::of(replicas, record.blueprint.faults).rights() {
+    let reports = Reports::of(replicas, record.blueprint.faults);
+    // An earlier version refuses the whole order if it names a gateway.
+    let knows_gateways = reports.confirm(|status| status.version >= Version::V0_4_0);
+    let clients = if knows_gateways { record.rights() } else { record.blueprint.rights() };
+    match reports.rights() {
         Some(rights) if rights.clients == clients => Standing::InForce,
         Some(rights) => Standing::Due(Rights { order: rights.order + 1, clients }),
         None if clients.is_none() => Standing::InForce,

@@ -23,7 +23,7 @@ use super::release::{Candidate, Fallback};
 use super::round::{Condition, Halt, Planned, Round};
 use super::step::{Action, Outcome, Step};
 use super::wait::Wait;
-use super::{Recovery, rights, settings};
+use super::{Recovery, policy, rights, settings};
 use crate::inventory::{Detail, given_up};
 use crate::state::blueprint::is_on_disk;
 use crate::state::error::{DeployError, NotConfigured};
@@ -121,6 +121,12 @@ pub enum Pending {
          or they run an earlier release. The supervisor repeats the change"
     )]
     Rights,
+    #[error(
+        "[web] is not in force: too few replicas answer, or they run a program that is older than {}. The \
+         supervisor repeats the change",
+        Version::V0_4_0
+    )]
+    Web,
     #[error("the command was interrupted before it changed the members. Repeat it")]
     Members,
     #[error(
@@ -297,7 +303,14 @@ impl Round<'_> {
         if asked.backups.is_none() && before.backup_schedule().is_some() {
             self.report(Progress::KeepsBackups);
         }
+        if asked.web.is_none() && before.web.is_some() {
+            let text = "the description has no [web], so public gateways no longer reach the service";
+            self.report(Progress::Warning { text: text.to_owned() });
+        }
         local::change(&mut self.record, asked);
+        if let Err(error) = policy::check(&self.record) {
+            self.report(Progress::Warning { text: error.to_string() });
+        }
         // A supervisor orders what the record says, also after a failed or interrupted release, whose old
         // program may not be atomic.
         let blueprint = &mut self.record.blueprint;
@@ -359,7 +372,11 @@ impl Round<'_> {
             rights::Standing::InForce => None,
             standing => Some((standing != rights::Standing::Outdated, Pending::Rights)),
         };
-        let open = settings.into_iter().chain(rights);
+        let web = match self.order_policy()? {
+            rights::Standing::InForce => None,
+            standing => Some((standing != rights::Standing::Outdated, Pending::Web)),
+        };
+        let open = settings.into_iter().chain(rights).chain(web);
         if (is_due || open.clone().any(|(waits, _)| waits))
             && !self.outlasts(Condition::Waits(Wait::Ordered), ORDER_TIMEOUT)
         {
@@ -372,6 +389,7 @@ impl Round<'_> {
     /// Sends the clients and settings once, which also finds the replicas whose program cannot follow them.
     /// Returns whether this round does.
     pub(super) fn configure_all(&mut self, up: &mut Startup) -> bool {
+        self.record.note_relay(self.wanted.signer.as_ref());
         let is_plain = local(&self.record) == Local::default();
         let replicas = if is_plain { self.record.uninformed() } else { self.record.replica_ids().collect() };
         let is_due = !std::mem::replace(&mut up.is_configured, true);

@@ -26,6 +26,9 @@ pub fn at_places_of(old: &Blueprint, described: &Blueprint) -> Result<Blueprint,
     (placed.provider, placed.places, placed.spread) =
         (described.provider, described.places.clone(), described.spread.clone());
     placed.wishes.clone_from(&described.wishes);
+    // A provider or a gateway may have been removed after an attack. Without `[web]`, the old service may
+    // lack the list of clients that it needs.
+    placed.web = old.web.as_ref().and(described.web.clone());
     // They name the places.
     (placed.choices, placed.warnings) = (described.choices.clone(), described.warnings.clone());
     let mut differences = differences(&placed, described);

@@ -9,6 +9,7 @@
 //! restore continues an interrupted one.
 
 mod original;
+mod users;
 
 use std::collections::BTreeMap;
 
@@ -43,6 +44,7 @@ use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
 pub use self::original::find as find_original;
+pub use self::users::RestoredUsers;
 pub use crate::recovery::backup::file::{Backup, BadBackup};
 pub use crate::recovery::backup::program::Build;
 pub use crate::recovery::placement::{Contradiction, at_places_of};
@@ -69,6 +71,10 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     (blueprint.places, blueprint.spread) = (Vec::new(), Vec::new());
     // A trial of a backup must not send its state to where the original stores its backups.
     blueprint.backups = None;
+    // Only `dev` has `[web]` without a list of clients, and its provider signs in any user.
+    blueprint.web.take_if(|_| blueprint.clients.is_none());
+    // The offer that ran the original has no part in this service.
+    (blueprint.webhook_client, blueprint.private_hosts) = (None, None);
     // If the program is packed again, it must not get the rules of a new service.
     if blueprint.application.is_separate() {
         blueprint.rules = without_pack(blueprint.rules, backup.genesis.version());
@@ -145,9 +151,8 @@ pub async fn restore(
     let agents = old.replicas.iter().filter_map(|kept| kept.handle.agent()).chain(&old.abandoned);
     let agents = placement::inherited(agents, blueprint, first);
     let record = placement::record(old, blueprint, agents, first, &service.machine());
-    draft
-        .files
-        .keep(&Record { recovery: Some(Box::new(OpenRecovery { request, rescue: None })), ..record })?;
+    let recovery = Some(Box::new(OpenRecovery { request, rescue: None }));
+    draft.files.keep(&Record { recovery, users: options.users.clone(), ..record })?;
     // The caller may have been interrupted meanwhile.
     tokio::task::yield_now().await;
     Ok(service.commit(&draft)?)

@@ -235,6 +235,7 @@ impl World {
         let mut health = ReplicaHealth::new(replica, state);
         if health.status().is_some() {
             (health.vitals.pairing, health.vitals.inherited) = machine.handover();
+            health.vitals.web = machine.known.as_ref().map(|log| log.web.clone()).unwrap_or_default();
             health.vitals.staging = machine.known.as_ref().and_then(|log| log.staging_vitals());
         }
         (health, seen)
@@ -472,9 +473,14 @@ impl World {
                 assert!(order.agreed.order <= self.log.agreed.order + 1, "a liar has chosen the number");
             }
             Order::Rights(order) => {
-                assert_eq!(order.rights.clients, record.blueprint.rights());
+                let is_early = self.log.version < Version::V0_4_0;
+                assert_eq!(
+                    order.rights.clients,
+                    if is_early { record.blueprint.rights() } else { record.rights() }
+                );
                 assert!(order.rights.order <= self.log.rights.order + 1, "a liar has chosen the number");
             }
+            Order::Policy(order) => assert_eq!(order.policy, record.policy()),
             Order::Release(order) => {
                 assert!(!order.builds.contains(&HARMFUL_PROGRAM), "the program of a liar is signed");
                 assert!(order.number <= self.log.programs.next_number(), "a liar has chosen the number");

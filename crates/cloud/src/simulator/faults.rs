@@ -138,12 +138,15 @@ impl World {
         if self.random.below(3) == 0 { Wish::Undrain(place) } else { Wish::Drain(place) }
     }
 
-    /// A description with other settings or clients. Its program may be another one, too.
+    /// A description with other settings, or other clients and `[web]`. Its program may be another one, too.
     pub(super) fn other_description(&mut self) -> Blueprint {
         let (mut asked, number) = (self.record.blueprint.clone(), self.random.below(3));
         match self.random.below(if self.log.staging.is_some() { 12 } else { 3 }) {
             0 => asked.settings = Some([("checkpoint_slots".to_owned(), 70 + number as u64)].into()),
-            1 => asked.clients = Some(Clients::Listed([self.random.key()].into())),
+            1 => {
+                asked.clients = Some(Clients::Listed([self.random.key()].into()));
+                asked.web = (number > 0).then(smr_plan::Web::default);
+            }
             _ => self.described = builds([1, 2, 3][number]),
         }
         asked

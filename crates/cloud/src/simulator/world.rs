@@ -13,6 +13,7 @@ use smr_plan::place::Host;
 use smr_plan::{Application, Blueprint, Description, Facts, FaultModel};
 use smr_replica::programs::{Begins, Programs, Released};
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, of_kind};
+use smr_replica::web::{Policy, WebStatus};
 use smr_replica::{
     AgreedSettings, Config, FirstConfiguration, Genesis, Order, ReadmissionCertificate, Reconfiguration,
     Rights, Scheduling, Version, Voters,
@@ -130,6 +131,7 @@ pub(super) struct Log {
     pub(super) version: Version,
     pub(super) agreed: AgreedSettings,
     pub(super) rights: Rights,
+    pub(super) web: WebStatus,
     scheduling: Scheduling,
     pub(super) programs: Programs,
     /// `None` if the replicas do not report it.
@@ -264,6 +266,7 @@ impl World {
                 version: [Version::V0_2_0, Version::LATEST][random.below(2)],
                 agreed: AgreedSettings::default(),
                 rights: Rights::default(),
+                web: WebStatus::default(),
                 scheduling,
                 programs,
                 staging: stages.then_some((0, None)),
@@ -531,7 +534,8 @@ impl World {
                 blueprint.settings.as_ref().is_some_and(|asked| of_kind(AGREED, asked) != settings),
                 "other settings",
             ),
-            (blueprint.rights() != log.rights.clients, "other clients"),
+            (record.rights() != log.rights.clients, "other clients"),
+            (record.policy().as_ref().map(Policy::digest) != log.web.policy, "another policy"),
             (!record.uninformed().is_empty(), "a replica lacks clients or addresses"),
             (
                 self.proposals.iter().any(|proposal| log.next_size(proposal).is_some()),
@@ -597,6 +601,9 @@ impl Log {
             }
             Proposal::Order(Order::Rights(order)) if order.rights.order > self.rights.order => {
                 self.rights = order.rights;
+            }
+            Proposal::Order(Order::Policy(order)) if order.order > self.web.order => {
+                (self.web.order, self.web.policy) = (order.order, order.policy.as_ref().map(Policy::digest));
             }
             Proposal::Order(Order::Stage(order)) => self.stage(&order),
             Proposal::Order(Order::Upgrade(order)) => self.version = self.version.max(order.version),

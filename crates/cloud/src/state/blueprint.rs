@@ -105,6 +105,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     (bare.backups, bare.wishes, bare.cost) = (None, Wishes::default(), None);
     // An existing service keeps the window of its genesis.
     bare.window_slots = None;
+    bare.clear_web();
     bare.choices.clear();
     bare.warnings.clear();
     (bare.places, bare.spread) = (Vec::new(), Vec::new());

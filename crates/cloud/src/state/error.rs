@@ -20,6 +20,7 @@ use crate::provider::ProviderError;
 use crate::state::refusal::Refusal;
 use crate::state::releases::NoRollback;
 use crate::state::service::ServiceError;
+use crate::state::users::UsersFull;
 
 /// Help if a program cannot finish.
 const REPLACE: &str = "`smrcloud up --replace-program` starts the new program at once. It executes the commands since the \
@@ -27,6 +28,17 @@ const REPLACE: &str = "`smrcloud up --replace-program` starts the new program at
 
 #[derive(Debug, thiserror::Error)]
 pub enum DeployError {
+    #[error(
+        "the change is stored, but not in force yet: `{name}` is stopped, too few replicas answer, or they run an \
+         earlier release. The supervisor, or the next `smrcloud up`, completes it"
+    )]
+    PolicyPending { name: ServiceName },
+    #[error(
+        "no change of [web] or of its users comes into force: {0}. The hosts that an offer lists count, too"
+    )]
+    Policy(#[from] smr_replica::web::BadPolicy),
+    #[error(transparent)]
+    UsersFull(#[from] UsersFull),
     #[error("the command was interrupted; `smrcloud status` shows what runs now")]
     Interrupted,
     #[error(

@@ -18,7 +18,7 @@ use crate::state::record::Record;
 pub(crate) fn local(record: &Record) -> Local {
     let blueprint = &record.blueprint;
     let settings = blueprint.settings.as_ref().map(|settings| of_kind(LOCAL, settings));
-    let clients = blueprint.rights().map(|rights| rights.into_keys().collect());
+    let clients = record.rights().map(|rights| rights.into_keys().collect());
     // Replicas of the first release cannot be configured.
     let checkpoints = record.has_other_checkpoints.then(|| checkpoints(blueprint));
     Local { clients, settings: settings.unwrap_or_default(), checkpoints }
@@ -38,6 +38,8 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || has_other_scheduler(&record.blueprint, asked)
         || has_other_backups(&record.blueprint, asked)
         || has_other_room(&record.blueprint, asked)
+        || has_other_web(&record.blueprint, asked)
+        || record.blueprint.webhooks != asked.webhooks
         || record.blueprint.wishes != asked.wishes
         || record.blueprint.cost != asked.cost
         || record.blueprint.fuzz != asked.fuzz
@@ -63,6 +65,10 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     if asked.backups.is_some() {
         record.blueprint.backups.clone_from(&asked.backups);
     }
+    record.blueprint.web.clone_from(&asked.web);
+    record.blueprint.webhooks.clone_from(&asked.webhooks);
+    record.blueprint.webhook_client = asked.webhook_client;
+    record.blueprint.private_hosts.clone_from(&asked.private_hosts);
     record.blueprint.wishes.clone_from(&asked.wishes);
     record.blueprint.cost.clone_from(&asked.cost);
     record.blueprint.fuzz = asked.fuzz;
@@ -99,6 +105,8 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let scheduler = has_other_scheduler(here, asked).then_some("the scheduler");
     let checkpoints = (here.checkpoint != asked.checkpoint).then_some("the checkpoints");
     let backups = has_other_backups(here, asked).then_some("the backups");
+    let web = (here.web != asked.web).then_some("the web");
+    let webhooks = (here.webhooks != asked.webhooks).then_some("the webhooks");
     let wishes = (here.wishes != asked.wishes).then_some("the wishes");
     let cost = (here.cost != asked.cost).then_some("the cost of commands");
     let fuzz = (here.fuzz != asked.fuzz).then_some("the fuzzing");
@@ -111,7 +119,7 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
         differs_at_a_place(here, asked, |place| place.memory_bytes).then_some("the memory of places");
     let pods =
         differs_at_a_place(here, asked, |place| place.cluster().cloned()).then_some("the pods of places");
-    [clients, settings, confirm, scheduler, checkpoints, backups, wishes, cost, fuzz]
+    [clients, web, webhooks, settings, confirm, scheduler, checkpoints, backups, wishes, cost, fuzz]
         .into_iter()
         .chain([places, images, cores, memory, pods])
         .flatten()
@@ -125,7 +133,11 @@ fn differs_at_a_place<T: PartialEq>(here: &Blueprint, asked: &Blueprint, value: 
 }
 
 fn is_other(here: &Blueprint, asked: &Blueprint) -> bool {
-    has_other_clients(here, asked) || has_other_settings(here, asked) || here.checkpoint != asked.checkpoint
+    let further_keys = |it: &Blueprint| (it.web.as_ref().map(|web| web.gateways.clone()), it.webhook_client);
+    has_other_clients(here, asked)
+        || further_keys(here) != further_keys(asked)
+        || has_other_settings(here, asked)
+        || here.checkpoint != asked.checkpoint
 }
 
 /// Whether the places differ in what a later move depends on.
@@ -142,6 +154,10 @@ fn has_other_room(here: &Blueprint, asked: &Blueprint) -> bool {
 
 fn has_other_scheduler(here: &Blueprint, asked: &Blueprint) -> bool {
     asked.for_existing_service(here).scheduler != here.scheduler
+}
+
+fn has_other_web(here: &Blueprint, asked: &Blueprint) -> bool {
+    (&here.web, &here.private_hosts) != (&asked.web, &asked.private_hosts)
 }
 
 fn has_other_backups(here: &Blueprint, asked: &Blueprint) -> bool {

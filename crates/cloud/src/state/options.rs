@@ -10,6 +10,7 @@ use smr_replica::initial_state::InitialState;
 
 use crate::provider::Lifetime;
 use crate::state::record::Record;
+use crate::state::users::Users;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeployOptions {
@@ -35,6 +36,8 @@ pub struct DeployOptions {
     pub initial: Option<InitialState>,
     /// Whether that state comes from elsewhere, so that its program is fuzzed like a new one.
     pub is_foreign: bool,
+    /// The API keys and revoked users with which a restored or rescued service begins.
+    pub users: Users,
     /// Whether the files of the service were just made from a backup. If it fails before a replica serves,
     /// the name becomes free again.
     pub is_restored: bool,
@@ -151,6 +154,7 @@ impl DeployOptions {
             rehearsal: Duration::from_secs(30),
             initial: None,
             is_foreign: false,
+            users: Users::default(),
             is_restored: false,
         }
     }

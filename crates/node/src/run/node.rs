@@ -12,6 +12,7 @@ mod execution;
 pub mod finished;
 pub(crate) mod hosts;
 mod jobs;
+mod provider_keys;
 mod readers;
 mod retired;
 mod standby;
@@ -60,6 +61,7 @@ use crate::trusted::{Answer, Born, CoreContext, CoreError};
 use event_loop::{Ends, EventLoop};
 use execution::Execution;
 use jobs::Jobs;
+use provider_keys::KeyFetches;
 use timers::Timers;
 
 /// A running replica. Dropping it ends the replica abruptly; [`Node::stop`] stops it in order.
@@ -177,6 +179,7 @@ impl Node {
             peers: Peers::dial(&runtime, identity.channel()),
             execution,
             jobs,
+            key_fetches: KeyFetches::default(),
             disk,
             unnamed,
             gate: Gate::default(),

@@ -127,7 +127,7 @@ fn named(reader: &mut Reader<'_>, found: Vec<FoundClient>) -> BTreeMap<ClientNam
 }
 
 /// The public key in the text. Reports another text, with `help`.
-fn key(reader: &mut Reader<'_>, found: &Found<&str>, help: &str) -> Option<PublicKey> {
+pub(super) fn key(reader: &mut Reader<'_>, found: &Found<&str>, help: &str) -> Option<PublicKey> {
     let (text, span) = (found.value, found.span.clone());
     match text.parse() {
         Ok(key) => Some(key),

@@ -47,6 +47,7 @@ impl Description {
             clients: None,
             settings: Some(self.settings.unwrap_or_default()),
             backups: None,
+            webhooks: Vec::new(),
             places: Vec::new(),
             ..self
         }

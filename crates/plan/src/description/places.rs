@@ -32,7 +32,7 @@ pub fn parse_places(text: &str, file_name: &str) -> Result<Vec<Place>, Problems>
 
 /// All places of the description.
 pub(super) fn places(reader: &mut Reader<'_>) -> Vec<Place> {
-    let found = reader.each_place(place);
+    let found = reader.each(Section::Place, place);
     let (mut names, mut regions) = (BTreeSet::new(), BTreeMap::new());
     // The places on this machine reach each other by its loopback address, and other machines do not.
     let is_elsewhere = |place: &Place| place.kind.host().is_some() || !place.address.is_loopback();

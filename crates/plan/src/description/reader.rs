@@ -61,10 +61,14 @@ pub(super) enum Section {
     Backups,
     /// `[dev]`, optional.
     Dev,
+    /// `[web]`, optional.
+    Web,
+    /// `[[webhook]]`, any number of times.
+    Webhook,
 }
 
 impl Section {
-    pub(super) const ALL: [Section; 11] = [
+    pub(super) const ALL: [Section; 13] = [
         Section::Root,
         Section::Application,
         Section::Wish,
@@ -76,6 +80,8 @@ impl Section {
         Section::Place,
         Section::Backups,
         Section::Dev,
+        Section::Web,
+        Section::Webhook,
     ];
 
     pub(super) fn keys(self) -> &'static [&'static str] {
@@ -91,6 +97,8 @@ impl Section {
                 "place",
                 "backups",
                 "dev",
+                "web",
+                "webhook",
             ],
             Section::Application => &[
                 "builtin",
@@ -131,6 +139,19 @@ impl Section {
             Section::Settings => &SETTINGS,
             Section::Backups => &["every", "keep", "folder", "command", "passphrase_file", "timeout"],
             Section::Dev => &["build", "ignore"],
+            Section::Web => &[
+                "origins",
+                "issuer",
+                "client_id",
+                "roles_claim",
+                "claims",
+                "login",
+                "bearer_audience",
+                "bearer_despite_byzantine",
+                "keys",
+                "gateways",
+            ],
+            Section::Webhook => &["stream", "url", "name"],
             Section::Place => &[
                 "name",
                 "zone",
@@ -181,6 +202,8 @@ impl Section {
             Section::Place => "[[place]]",
             Section::Backups => "[backups]",
             Section::Dev => "[dev]",
+            Section::Web => "[web]",
+            Section::Webhook => "[[webhook]]",
         }
     }
 }
@@ -222,45 +245,34 @@ impl<'a> Reader<'a> {
         reader.refuse_unknown(Section::Root);
         reader.open(Section::Application, "application");
         reader.open(Section::Wish, "wish");
-        if reader.stated(Section::Root, "scheduler").is_some() {
-            reader.open(Section::Scheduler, "scheduler");
-        }
-        if reader.stated(Section::Root, "protocol").is_some() {
-            reader.open(Section::Protocol, "protocol");
-        }
-        if reader.stated(Section::Root, "access").is_some() {
-            reader.open(Section::Access, "access");
-        }
-        if reader.stated(Section::Root, "settings").is_some() {
-            reader.open(Section::Settings, "settings");
-        }
-        if reader.stated(Section::Root, "backups").is_some() {
-            reader.open(Section::Backups, "backups");
-        }
-        if reader.stated(Section::Root, "dev").is_some() {
-            reader.open(Section::Dev, "dev");
+        for key in ["scheduler", "protocol", "access", "settings", "backups", "dev", "web"] {
+            if let Some(section) = reader.stated(Section::Root, key).and(Section::begun_by(key)) {
+                reader.open(section, key);
+            }
         }
         reader
     }
 
-    /// The results of `read` for each `[[place]]`, which is the section [`Section::Place`] meanwhile.
-    pub(super) fn each_place<T>(&mut self, read: fn(&mut Reader<'a>) -> Option<T>) -> Vec<T> {
+    /// The results of `read` for each `section` in double brackets, which is open meanwhile.
+    pub(super) fn each<T>(&mut self, section: Section, read: fn(&mut Reader<'a>) -> Option<T>) -> Vec<T> {
         let root = self.table(Section::Root).expect("the root is always there");
-        let Some((name, value)) = root.iter().find(|(name, _)| name.get_ref() == "place") else {
+        let key = section.title().trim_matches(['[', ']']);
+        let Some((name, value)) = root.iter().find(|(name, _)| name.get_ref() == key) else {
             return Vec::new();
         };
-        let places = match value.get_ref() {
-            DeValue::Array(places) => &places[..],
+        let items = match value.get_ref() {
+            DeValue::Array(items) => &items[..],
             _ => std::slice::from_ref(value),
         };
         let mut found = Vec::new();
-        for place in places {
-            let (DeValue::Table(table), DeValue::Array(_)) = (place.get_ref(), value.get_ref()) else {
-                let message = "`place` must be a section in double brackets, as there may be several";
-                self.problem(name.span(), message, as_section(Section::Place, place.get_ref()));
+        for item in items {
+            let (DeValue::Table(table), DeValue::Array(_)) = (item.get_ref(), value.get_ref()) else {
+                let message =
+                    format!("`{key}` must be a section in double brackets, as there may be several");
+                self.problem(name.span(), message, as_section(section, item.get_ref()));
                 break;
             };
-            self.reopen(Section::Place, place.span(), table);
+            self.reopen(section, item.span(), table);
             found.extend(read(self));
         }
         found
@@ -692,6 +704,17 @@ fn example(section: Section, key: &str) -> &'static str {
         "keep" => "keep = 24",
         "folder" => "folder = \"backups\"",
         "passphrase_file" => "passphrase_file = \"passphrase.txt\"",
+        "origins" => "origins = [\"https://shop.example.org\"]",
+        "issuer" => "issuer = \"https://id.example.org\"",
+        "client_id" => "client_id = \"shop\"",
+        "roles_claim" => "roles_claim = \"realm_access.roles\"",
+        "claims" => "claims = [\"email\"]",
+        "bearer_audience" => "bearer_audience = \"shop-api\"",
+        "bearer_despite_byzantine" => "bearer_despite_byzantine = true",
+        "keys" => "keys = '''{\"keys\": [...]}'''",
+        "gateways" => "gateways = [\"the public key of a gateway\"]",
+        "stream" => "stream = \"orders\"",
+        "url" => "url = \"https://example.org/hook\"",
         "key" | "may" => CLIENT,
         other => unreachable!("{other} is asked for by the code, never by a file"),
     }

@@ -33,6 +33,7 @@ pub(super) fn render(
         programs,
         next_program,
         rights,
+        web,
         state: size,
         backups,
         cost,
@@ -118,6 +119,7 @@ pub(super) fn render(
     lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
     lines.extend(cores(replicas));
     lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
+    lines.extend(web.iter().map(|web| format!("\n{}", super::web::render(web))));
     let deliveries =
         |name: &str| streams.iter().find(|it| it.stream == name).map_or(&[][..], |it| &it.deliveries);
     lines.extend(

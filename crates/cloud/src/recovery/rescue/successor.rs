@@ -110,7 +110,11 @@ impl Successor {
         let recovery = OpenRecovery { request: self.request, rescue: Some(rescue) };
         match report.key {
             Key::Kept => Ok(Start::of(self.under_old_key(service, &old, recovery, &aside)?, options)),
-            Key::New => self.under_new_key(service, options, recovery, &aside),
+            Key::New => {
+                let mut users = old.users;
+                users.origin = users.origin.or(old.blueprint.web.and(old.service));
+                self.under_new_key(service, &DeployOptions { users, ..options.clone() }, recovery, &aside)
+            }
         }
     }
 

@@ -118,6 +118,7 @@ fn bare(blueprint: &Blueprint) -> Blueprint {
         bare.application = Application::Program(String::new());
     }
     (bare.clients, bare.settings) = (None, None);
+    bare.clear_web();
     bare.programs.clear();
     bare.places.clear();
     bare.spread.clear();

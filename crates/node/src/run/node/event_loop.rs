@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_replica::vitals::Vitals;
+use smr_replica::web::WebStatus;
 use smr_replica::{Effect, Event, Gate, Halt, Incoming, Input, Observation, Replica, Secrets, Snapshot};
 use smr_wire::ReplicaId;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -16,6 +17,7 @@ use tracing::{debug, error, info, warn};
 use super::execution::{Execution, HostWork};
 use super::finished;
 use super::jobs::Jobs;
+use super::provider_keys::KeyFetches;
 use super::readers::Readers;
 use super::system_commands::Looker;
 use super::timers::Timers;
@@ -72,6 +74,7 @@ pub(super) struct EventLoop {
     pub(super) execution: Execution,
     pub(super) readers: Readers,
     pub(super) jobs: Jobs,
+    pub(super) key_fetches: KeyFetches,
     /// `None` for a service in memory.
     pub(super) disk: Option<Keeper>,
     /// Set until the replica is readmitted with the incarnation of this store.
@@ -256,6 +259,7 @@ impl EventLoop {
         let mut status = self.replica.status();
         // The answer to the administrator is a promise, so it must be on disk first.
         status.sealed = status.sealed.filter(|_| self.gate.is_open());
+        let vitals = self.vitals(status.web.clone());
         Standing {
             status,
             core_silent: self.silence.lasts(Instant::now()),
@@ -270,7 +274,7 @@ impl EventLoop {
                 .containers()
                 .map(smr_app::state::State::consumers)
                 .unwrap_or_default(),
-            vitals: self.vitals(),
+            vitals,
         }
     }
 
@@ -283,7 +287,7 @@ impl EventLoop {
         if status.waiting > 0 { Serving::Waits(status.decided) } else { Serving::Idle }
     }
 
-    fn vitals(&self) -> Vitals {
+    fn vitals(&self, web: WebStatus) -> Vitals {
         let (now, disk) = (Instant::now(), self.disk.as_ref());
         let mut own = self.replica.vitals(clock());
         own.staging.iter_mut().for_each(|staging| staging.rows = self.execution.converted_rows());
@@ -293,6 +297,8 @@ impl EventLoop {
             timer_delay_ms: self.timer_delay.ms(),
             execution_wait_ms: self.execution_wait.ms(),
             stalls: self.stalls.report(now),
+            fetch_failures: self.key_fetches.failures(&web),
+            web,
             timers: self.execution.host().timers().into(),
             streams: self
                 .execution
@@ -481,6 +487,10 @@ impl EventLoop {
             }
             Effect::ReadSnapshot { point, commands } => {
                 self.readers.start(self.execution.host(), self.replica.config(), &point, commands);
+            }
+            Effect::FetchKeys { issuer, private_hosts } => {
+                let results = self.runtime.sources.results.clone();
+                self.key_fetches.start(&issuer, private_hosts, move |keys| results.put(keys));
             }
             Effect::Measure => {
                 self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));
