@@ -16,6 +16,7 @@ pub(super) struct Section {
 
 pub(super) const SECTIONS: &[Section] = &[
     Section { name: "shop", measure: shop::shop },
+    Section { name: "web", measure: shop::web::web },
     Section { name: "protocols", measure: load::protocols },
     Section { name: "payloads", measure: load::payloads },
     Section { name: "reads", measure: load::reads },

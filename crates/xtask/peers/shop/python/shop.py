@@ -47,12 +47,12 @@ def fill(ctx: Context, page: int) -> None:
         stock.put(ctx, key(item), Item(price=item % 50 + 1, stock=10**9))
 
 
-@app.command
+@app.command(allow="users")
 def deposit(ctx: Context, customer: int, cents: int) -> int:
     return credit(ctx, customer, cents)
 
 
-@app.command
+@app.command(allow="users")
 def order(ctx: Context, customer: int, items: list[int]) -> int:
     total = 0
     for item in sorted(items):
@@ -74,7 +74,7 @@ def quick_order(ctx: Context, customer: int, items: list[int]) -> int:
     return number
 
 
-@app.command(reads_only=True)
+@app.command(reads_only=True, allow="users")
 def browse(ctx: Context, page: int) -> list[Item]:
     return [item for _, item in stock.scan(ctx, prefix=f"{page:09}")]
 

@@ -1,8 +1,10 @@
 //! The shop of `crates/xtask/peers/shop` in each language, beside a web framework on PostgreSQL. Two servers
 //! take turns in each round, so that they meet the same machine.
 
+mod callers;
 mod postgres;
 mod server;
+pub(super) mod web;
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -19,7 +19,7 @@ const FILL_ITEMS: u32 = 100;
 const FILL_CLIENTS: usize = 8;
 
 pub(super) struct Server {
-    port: u16,
+    pub(super) port: u16,
     _process: Running,
     _folder: Scratch,
 }
