@@ -25,6 +25,9 @@ const PATH: &str = "PATH";
 /// Lists the files with the contexts of `kubectl`.
 const KUBECONFIG: &str = "KUBECONFIG";
 
+/// The authorities that replicas trust when they fetch the keys of a provider.
+const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
+
 /// Gives this process the variables of the service `name`, if there is one.
 pub(crate) fn enter(name: &str, unset: Unset) -> Result<(), Trouble> {
     // The command itself reports a record that it cannot read.
@@ -86,13 +89,14 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
     let is_needed = |name: &&str| match *name {
         PATH => has_command || has_cluster,
         KUBECONFIG => has_cluster,
+        SSL_CERT_FILE => blueprint.web.as_ref().is_some_and(|web| web.provider.is_some()),
         name => has_engine || COMMON.contains(&name),
     };
     let value = |name: &str| given(name).or_else(|| known.get(name).cloned()).unwrap_or_default();
     let names = names().filter(|name| is_needed(name) || known.contains_key(*name));
     let mut chosen: Variables = names.map(|name| (name.to_owned(), value(name))).collect();
     // Background processes have another working directory.
-    for name in ["DOCKER_CONFIG", "DOCKER_CERT_PATH"] {
+    for name in ["DOCKER_CONFIG", "DOCKER_CERT_PATH", SSL_CERT_FILE] {
         if let Some(Ok(path)) = chosen.get(name).map(std::path::absolute) {
             chosen.insert(name.to_owned(), path.display().to_string());
         }
@@ -110,7 +114,7 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
 
 /// All variables that may be stored. A record sets no others.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    COMMON.into_iter().chain([PATH, KUBECONFIG]).chain(smr_docker::VARIABLES)
+    COMMON.into_iter().chain([PATH, KUBECONFIG, SSL_CERT_FILE]).chain(smr_docker::VARIABLES)
 }
 
 fn of_shell(name: &str) -> Option<String> {

@@ -7,7 +7,6 @@ use std::cell::Cell;
 use std::fs::File;
 use std::io::{Read, Seek};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -18,9 +17,10 @@ use smr_crypto::Digest;
 use smr_offer::documents::{self, ANSWER_TYPE};
 use smr_offer_state::Reason;
 use smr_text::untrusted::one_line;
+use smr_transport::outbound::{system_roots, tls};
 use smr_transport::tls::system_seed;
 use ureq::http::{Method, Request, Response, StatusCode};
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::tls::{Certificate, PemItem, parse_pem};
 use ureq::{Agent, Body, SendBody};
 
 pub(crate) use login::{Login, client_key_file, public_client_key};
@@ -227,18 +227,6 @@ impl Offer {
             }
         }
     }
-}
-
-/// The certificate authorities that this machine trusts.
-pub(crate) fn system_roots() -> Vec<Certificate<'static>> {
-    let found = rustls_native_certs::load_native_certs().certs;
-    found.iter().map(|der| Certificate::from_der(der).to_owned()).collect()
-}
-
-pub(crate) fn tls(roots: &[Certificate<'static>]) -> TlsConfig {
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    tls.root_certs(RootCerts::new_with_certs(roots)).build()
 }
 
 fn certificates(pem: &str) -> Result<Vec<Certificate<'static>>, Trouble> {

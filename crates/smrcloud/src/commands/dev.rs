@@ -9,8 +9,10 @@
 mod build;
 mod events;
 pub(super) mod project;
+mod provider;
 mod service;
 mod sources;
+pub(super) mod web;
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -31,6 +33,7 @@ use events::{Event, Events};
 use project::Project;
 use service::{Release, Service};
 use sources::Sources;
+use web::DevWeb;
 
 #[derive(Args)]
 pub(crate) struct Dev {
@@ -39,6 +42,9 @@ pub(crate) struct Dev {
     /// The IP address and port of the gateway. With port 0, the system chooses one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
+    /// With `[web]`: also let pages of this origin call, such as `http://localhost:5173`. It may be repeated.
+    #[arg(long = "origin", value_name = "URL", value_parser = smr_plan::description::origin)]
+    origins: Vec<String>,
     /// Delete the state of earlier runs, and start empty.
     #[arg(long)]
     fresh: bool,
@@ -48,6 +54,9 @@ impl Dev {
     pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
         let file = self.description.map_or_else(project::only_description, Ok)?;
         let project = Project::read(file)?;
+        if !self.origins.is_empty() && project.blueprint.web.is_none() {
+            return Err(Trouble::new("--origin needs a description with [web]").help("add that line"));
+        }
         let events = Events::new(output);
         services::runtime()?.block_on(async {
             let stop = Stop::listen_also_for_hangup();
@@ -66,12 +75,14 @@ impl Dev {
                 stop: &stop,
                 listener: Some(listener),
                 gateway: None,
+                web: DevWeb::new(self.listen.port(), self.origins)?,
                 is_behind: false,
             };
             let ran = tokio::select! {
                 ran = session.run() => ran,
                 never = service.follow(&mut logs, &events) => match never {},
             };
+            session.web.close().await;
             session.close_gateway().await;
             let stopped = service.stop().await;
             service.show(&mut logs, &events).await;
@@ -93,6 +104,7 @@ struct Session<'a> {
     /// The gateway takes it once the service has a key. Until then, callers wait in its queue.
     listener: Option<TcpListener>,
     gateway: Option<(oneshot::Sender<()>, JoinHandle<std::io::Result<()>>)>,
+    web: DevWeb,
     /// Whether the last attempt at a release has failed.
     is_behind: bool,
 }
@@ -108,6 +120,9 @@ impl Session<'_> {
             }
             self.report(release, began)?;
             let (service, events, runs) = (self.service, self.events, self.gateway.is_some());
+            if runs && let Some(urls) = self.web.follow(service.dir()).await? {
+                events.show(&Event::Web(&urls));
+            }
             let supervised = async { if runs { service.supervise(events).await } else { pending().await } };
             tokio::select! {
                 () = self.stop.asked() => return Ok(()),
@@ -125,6 +140,7 @@ impl Session<'_> {
             self.sources.built()?;
             built?;
         }
+        self.web.adapt(&mut self.project.blueprint);
         self.service.release(&self.project, self.events, self.stop).await
     }
 

@@ -9,6 +9,7 @@ mod disaster;
 mod distance;
 mod drill;
 mod offer;
+mod provider_keys;
 mod recovery;
 mod tenants;
 mod tutorial;

@@ -9,6 +9,7 @@ use smr_admin::logs::{Entry, LogSource};
 use smr_plan::ServiceName;
 use smr_text::layout::fitted;
 
+use super::web::DevUrls;
 use crate::arguments::own_name;
 use crate::output::{Log, Output, Trouble, Unwritten};
 
@@ -27,6 +28,8 @@ pub(super) enum Event<'a> {
         listen: SocketAddr,
         took_ms: u64,
     },
+    /// The public gateway and the provider answer.
+    Web(&'a DevUrls),
     Released {
         took_ms: u64,
     },
@@ -76,6 +79,11 @@ impl Event<'_> {
                  Each saved change is released. Ctrl-C stops the service; its state stays.",
                 seconds(took_ms),
                 smrcloud = own_name(),
+            ),
+            Event::Web(DevUrls { url, issuer, .. }) => format!(
+                "The public gateway is at {url}. To call as any user:\n  \
+                 token=$(curl -s {issuer}/token -d user=ann -d roles=clerk)\n  \
+                 curl --oauth2-bearer $token --json {{}} {url}/v1/commands/VERB"
             ),
             Event::Released { took_ms } => format!("released in {}", seconds(took_ms)),
             Event::Unchanged => "the running version has these files".to_owned(),

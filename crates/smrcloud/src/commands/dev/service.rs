@@ -78,6 +78,10 @@ impl Service {
         })
     }
 
+    pub(super) fn dir(&self) -> &ServiceDir {
+        &self.dir
+    }
+
     pub(super) fn name(&self) -> &ServiceName {
         self.dir.name()
     }
