@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::error::{Code, Error};
 use crate::gateway::{FULL, Gateway};
 use crate::proof::Proof;
-use crate::sessions::is_lost;
+use crate::sessions::{is_lost, may_repeat};
 use crate::windows::Place;
 
 /// Longest time for which an envelope is sent again. The service accepts five minutes.
@@ -82,13 +82,18 @@ impl Gateway {
             self.check_size(command.len(), None).await?;
         }
         let (mut is_repeat, mut pauses) = (false, Pauses::until(until));
-        let is_repeatable = has_key(&sealed.envelope) || sealed.envelope.sender != Sender::Client;
+        let began = Instant::now();
+        // Only the key of a signed envelope is sure to outlast all its copies.
+        let is_repeatable = || match sealed.envelope.sender {
+            Sender::Client => has_key(&sealed.envelope) && may_repeat(began.elapsed(), self.sessions.kept),
+            _ => true,
+        };
         let error = loop {
             let Some(place) = self.state().windows.take_for(&sealed.envelope) else {
                 break Code::Busy.because(FULL);
             };
             let outcome = Taken { gateway: self, place }.send(&sealed, until).await;
-            let is_lost = is_lost(&outcome) && is_repeatable;
+            let is_lost = is_lost(&outcome) && is_repeatable();
             is_repeat |= is_lost && has_key(&sealed.envelope);
             match outcome {
                 Ok(bound) => {

@@ -141,7 +141,7 @@ impl Ended {
 
 /// Whether a call with a key may continue in a new session. Either it has not run its command, since the
 /// service would still have its session, or the key of that run outlasts the call.
-fn may_repeat(after: Duration, kept: Option<Duration>) -> bool {
+pub(crate) fn may_repeat(after: Duration, kept: Option<Duration>) -> bool {
     after < Duration::from_millis(SESSION_KEPT_MS) || kept >= Some(OUTLASTS_ANY_CALL)
 }
 

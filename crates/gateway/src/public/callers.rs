@@ -1,6 +1,7 @@
 //! Callers that sign nothing, such as `curl`. The gateway seals their envelopes, so they have to trust it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
@@ -8,18 +9,21 @@ use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_wire::ServiceId;
 use smr_wire::web::{Content, Envelope, Reason, Sender, TOKEN_BYTES_MAX};
 use tokio::sync::OnceCell;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::limits::{Party, Resource};
 use super::meter::Meter;
 use super::recent::Recent;
-use crate::envelopes::{Exchange, question, random};
+use crate::envelopes::{Exchange, left, question, random};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
 use crate::quoted_keys::unquoted;
 
 /// The length of 128 bits in Base64.
 const ANONYMOUS_KEY_BYTES_MIN: usize = 22;
+
+/// Time between two attempts while the replicas fetch the keys of the provider.
+const SIGN_IN_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Caller {
     pub(super) gateway: Arc<Gateway>,
@@ -73,21 +77,28 @@ impl Caller {
 
     async fn ask_once(&self, envelope: Envelope, until: Instant) -> Result<Exchange, Error> {
         let key = self.key(until).await?;
-        self.send(envelope, &key, until).await
-    }
-
-    async fn send(&self, envelope: Envelope, key: &IdentityKey, until: Instant) -> Result<Exchange, Error> {
         let sender = self.credential.sender(key.public());
-        self.gateway.ask(Envelope { sender, ..envelope }, Some(key), until).await
+        self.gateway.ask(Envelope { sender, ..envelope }, Some(&key), until).await
     }
 
     /// The key is random. One that followed from the token would be known to each reader of the log.
     async fn sign_in(&self, token: &str, until: Instant) -> Result<Arc<IdentityKey>, Error> {
-        self.meter.take(self.address, Resource::SignIn)?;
-        self.meter.take(Party::All, Resource::Call)?;
+        let charge = || {
+            self.meter.take(self.address, Resource::SignIn)?;
+            self.meter.take(Party::All, Resource::Call).map(drop)
+        };
+        charge()?;
         let key = key_of(random());
-        let envelope = self.question(Content::SignInAsBearer(token.to_owned()), until);
-        let exchange = self.send(envelope, &key, until).await?;
+        let (sender, content) = (Sender::Login(key.public()), Content::SignInAsBearer(token.to_owned()));
+        let sealed = question(self.gateway.descriptor().service, sender, content, until).seal(&key);
+        let mut exchange = self.gateway.relay(sealed.clone(), until).await?;
+        // Each copy enters the log, so it counts. At the limit it waits, or a rotation would fail calls.
+        while exchange.denial() == Some(Reason::Later) && left(until) > 2 * SIGN_IN_PAUSE {
+            sleep(SIGN_IN_PAUSE).await;
+            if charge().is_ok() {
+                exchange = self.gateway.relay(sealed.clone(), until).await?;
+            }
+        }
         self.meter.note(&exchange);
         exchange.reply().map(|_| key)
     }

@@ -16,6 +16,13 @@ use crate::error::{Code, Error};
 /// A party that was quiet may use the requests of this time at once.
 const BURST: Duration = Duration::from_secs(2);
 
+/// The unit in which bodies count. The limits of calls and streams bound the smaller ones.
+pub(super) const BLOCK_BYTES: usize = 16 << 10;
+
+/// Blocks for each of [`Limits::address_calls`], and at least. The largest response with its proof must fit.
+const CALL_BLOCKS: u32 = 4;
+const BLOCKS_MIN: u32 = 256;
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The limits for each service of a gateway. Larger ones let fewer callers occupy the service.
@@ -73,6 +80,10 @@ impl Limits {
             (Party::Address(_), Resource::Stream) => Some((self.address_streams, "open streams")),
             (Party::User(_), Resource::Stream) => Some((self.user_streams, "open streams")),
             (Party::Address(_), Resource::Connection) => Some((self.connections, "connections")),
+            (Party::Address(_), Resource::Block) => Some((
+                self.address_calls.saturating_mul(CALL_BLOCKS).max(BLOCKS_MIN),
+                "times 16 KiB of bodies",
+            )),
             _ => None,
         }
     }
@@ -162,6 +173,8 @@ pub(super) enum Resource {
     SignIn,
     Stream,
     Connection,
+    /// [`BLOCK_BYTES`] of a request, or of a response that is not written yet.
+    Block,
 }
 
 /// The use of all parties. Times count from any fixed moment.
@@ -244,6 +257,7 @@ mod tests {
             (address("192.0.2.1"), Resource::Call, 64),
             (address("192.0.2.1"), Resource::Stream, 64),
             (address("192.0.2.1"), Resource::Connection, 128),
+            (address("192.0.2.1"), Resource::Block, 256),
         ] {
             let taken =
                 |usage: &mut Usage| (0..999).flat_map(|_| usage.take(party, resource, MINUTE)).count();

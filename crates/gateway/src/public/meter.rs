@@ -7,7 +7,7 @@ use smr_crypto::PublicKey;
 use smr_wire::Outcome;
 use smr_wire::web::{Content, Sender, Standing};
 
-use super::limits::{Limits, Party, Resource, Usage};
+use super::limits::{BLOCK_BYTES, Limits, Party, Resource, Usage};
 use super::recent::Recent;
 use crate::envelopes::Exchange;
 use crate::error::Error;
@@ -43,6 +43,10 @@ impl Meter {
 
     pub(super) fn stream(&self, address: Party, key: PublicKey) -> Result<[Permit; 2], Error> {
         Ok([self.take(address, Resource::Stream)?, self.take(self.user(key), Resource::Stream)?])
+    }
+
+    pub(super) fn bytes(&self, address: Party, length: usize) -> Result<Vec<Permit>, Error> {
+        (0..length / BLOCK_BYTES).map(|_| self.take(address, Resource::Block)).collect()
     }
 
     /// Learns the user of a key from its standing.

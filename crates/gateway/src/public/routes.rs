@@ -1,14 +1,15 @@
 //! The routes of one service. A request counts for its address first. It counts for a user only after it has
 //! shown that user's key, so no stranger can use up that share.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
 use http_body_util::BodyExt;
-use hyper::body::Frame;
 use percent_encoding::percent_decode_str;
 use smr_crypto::PublicKey;
 use smr_wire::client::READS_ONLY;
@@ -51,9 +52,11 @@ pub(super) async fn respond(
         return Ok(([(ALLOW, method)], Code::MethodNotAllowed.because(ROUTES)).into_response());
     }
     let bytes_max = TOKEN_BYTES_MAX.max(site.service.command_bytes_max as usize) + ENVELOPE_BYTES;
+    let announced = body.size_hint().exact().and_then(|length| usize::try_from(length).ok());
+    let room = site.meter.bytes(address, announced.unwrap_or(bytes_max).min(bytes_max))?;
     let (body, _part) = site.gateway.read_body(body, bytes_max).await?;
     let mut visit = Visit { site: &site, address, head, body, permits: vec![permit] };
-    let mut response = match route {
+    let response = match route {
         Route::Envelopes => visit.envelope().await?,
         Route::Follow => visit.follow().await?,
         Route::Command(verb) => visit.command(&verb).await?,
@@ -61,16 +64,8 @@ pub(super) async fn respond(
         Route::Descriptor => json::response(&serde_json::json!(site.service.descriptor)),
         Route::Document => visit.document().await?,
     };
-    // The counted body no longer knows its length.
-    if let Some(length) = response.body().size_hint().exact() {
-        response.headers_mut().insert(CONTENT_LENGTH, length.into());
-    }
-    let (bodies, permits) = (site.gateway.bodies.clone(), Arc::<[Permit]>::from(visit.permits));
-    let count = move |frame: Frame<Bytes>| {
-        let _permits = Arc::clone(&permits);
-        frame.map_data(|data| Bytes::from_owner(Unwritten { data: bodies.count(data, &unsent), _permits }))
-    };
-    Ok(response.map(|body| Body::new(body.map_frame(count))))
+    drop(room);
+    visit.counted(response, unsent).await
 }
 
 enum Route {
@@ -208,6 +203,27 @@ impl Visit<'_> {
         self.site.gateway.relay(sealed, Instant::now() + deadline.min(LIFE_MAX)).await
     }
 
+    /// Lets a response count until it is written. Beyond the share of its address, a stream ends.
+    async fn counted(self, response: Response, unsent: Unsent) -> Result<Response, Error> {
+        let Visit { site, address, permits, .. } = self;
+        let (meter, bodies, permits) =
+            (site.meter.clone(), site.gateway.bodies.clone(), Arc::<[Permit]>::from(permits));
+        let count = move |data: Bytes| {
+            let _permits = (Arc::clone(&permits), meter.bytes(address, data.len()).ok()?);
+            Some(Bytes::from_owner(Unwritten { data: bodies.count(data, &unsent), _permits }))
+        };
+        let (head, body) = response.into_parts();
+        let body = if body.size_hint().exact().is_some() {
+            let whole = body.collect().await.ok().and_then(|whole| count(whole.to_bytes()));
+            let full = || Code::Unknown.because("the bodies of this address leave no room for the response");
+            Body::from(whole.ok_or_else(full)?)
+        } else {
+            let parts = body.into_data_stream();
+            Body::from_stream(parts.scan((), move |(), part| ready(part.map(&count).transpose())))
+        };
+        Ok(Response::from_parts(head, body))
+    }
+
     fn caller(&self) -> Result<Caller, Error> {
         Ok(Caller {
             credential: Credential::of(&self.head.headers, self.site.service.descriptor.service)?,
@@ -221,7 +237,7 @@ impl Visit<'_> {
 
 struct Unwritten {
     data: Bytes,
-    _permits: Arc<[Permit]>,
+    _permits: (Arc<[Permit]>, Vec<Permit>),
 }
 
 impl AsRef<[u8]> for Unwritten {

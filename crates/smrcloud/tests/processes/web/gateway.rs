@@ -169,6 +169,14 @@ fn rates_and_sizes_are_limited(shop: &Shop, usual: &Gateway) {
     }
     let gateway = limited(shop, "service-rate=1");
     reaches("service is at its limit", |_| gateway.call("count", &[], ""));
+    let gateway = limited(shop, "address-rate=9999");
+    let head = format!("POST /v1/envelopes HTTP/1.0\r\n{HERE}\r\nContent-Length: 262144\r\n\r\n");
+    let (mut unfinished, large) = (Vec::new(), format!("{{{}}}", " ".repeat(20 << 10)));
+    reaches("KiB of bodies", |_| {
+        unfinished.push(gateway.connect(head.as_bytes()));
+        gateway.call("count", &[HERE], &large)
+    });
+    assert_eq!(gateway.call("count", &[THERE], &large).status, 200);
     let announced = usual.connect(b"POST /v1/envelopes HTTP/1.0\r\nContent-Length: 300000\r\n\r\n");
     assert_eq!(Response::of(announced).status, 413);
     assert_eq!(usual.call("sell", &[], &json!({ "a": "a".repeat(256 << 10) }).to_string()).status, 413);
@@ -255,7 +263,7 @@ fn limited(shop: &Shop, limit: &str) -> Gateway {
 }
 
 /// Calls until a limit refuses with this text.
-fn reaches(text: &str, call: impl Fn(usize) -> Response) {
+fn reaches(text: &str, call: impl FnMut(usize) -> Response) {
     let refusal = (0..100).map(call).find(|response| response.status != 200).expect("a refusal");
     let (is_limit, error) =
         (refusal.status == 429 && refusal.has("retry-after: 1"), refusal.json().to_string());
