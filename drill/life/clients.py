@@ -44,7 +44,6 @@ class Clients:
         self._model = model
         # A subscription outlasts each outage. The drill has its own deadlines.
         self._gateways = [sdk.Client(url, deadline=timedelta(days=1)) for url in urls]
-        self._teller = teller
         # The gateways of each writer. Idempotency keys belong to one client or user.
         self._writers = [*(self._gateways for _ in urls), [teller]]
         self._failure: Exception | None = None
@@ -115,6 +114,10 @@ class Clients:
             with self.lock:
                 self._repeated.update(self._model.history.writes)
 
+    def replace_teller(self, teller: sdk.Client) -> None:
+        """No write may be open."""
+        self._writers[-1] = [teller]
+
     def call_once(self, *words: str) -> Any:
         """Repeats a call under one idempotency key until it has a reply."""
         return self._insist(f"`{words[0]}`", partial(self._call, self._gateways[0], words, str(uuid.uuid4())))
@@ -148,8 +151,8 @@ class Clients:
         for number, delay_ms in enumerate(itertools.cycle(_DELAYS_MS)):
             write = Write(f"w{writer}-{number}", random.choice(_ACCOUNTS), random.randint(1, 999), delay_ms)
             began_s = time.monotonic()
-            gateways = itertools.islice(itertools.cycle(self._writers[writer]), writer, None)
             with self._writing[writer]:
+                gateways = itertools.islice(itertools.cycle(self._writers[writer]), writer, None)
                 while not self._deposit(next(gateways), write):
                     time.sleep(_POLL_S)
             took_s = time.monotonic() - began_s
@@ -232,7 +235,7 @@ class Clients:
     ) -> Any:
         """Returns None if the call may be repeated."""
         try:
-            if gateway is self._teller:
+            if gateway not in self._gateways:
                 named = dict(zip(Write._fields, words[1:], strict=True))
                 return json.loads(gateway.command(words[0], named, deadline=deadline, idempotency_key=key))
             return json.loads(gateway.call(*words, deadline=deadline, idempotency_key=key))

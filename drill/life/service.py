@@ -32,7 +32,8 @@ class Service:
         project.create(folder)
         # An offer lists the key of the owner by itself, and hands out none for a public gateway.
         key, flags = command.new_key(_KEY), ("--key", _KEY)
-        self.as_client, as_relay = ((), flags) if command.is_offered else (flags, ())
+        self.as_client: tuple[str, ...] = () if command.is_offered else flags
+        as_relay = flags if command.is_offered else ()
         self._access = (_OFFERED_ACCESS if command.is_offered else _ACCESS).format(key)
         self.apply()
         self._gateways = [*((*own, *self.as_client) for own in _GATEWAYS), ("--public", *as_relay)]
@@ -40,7 +41,7 @@ class Service:
         self.start_gateways()
         *private, public = (f"http://{address}" for address in self._addresses)
         self.visitors = Visitors(command, public)
-        self.clients = Clients(model, private, self.visitors.teller, seed)
+        self.clients = Clients(model, private, self.visitors.issue_keys(), seed)
 
     def start_gateways(self) -> None:
         """They keep their first addresses."""

@@ -11,17 +11,21 @@ _DEPOSIT = {"name": "forbidden", "account": "a", "amount": "1", "delay_ms": "0"}
 
 class Visitors:
     def __init__(self, command: Command, url: str) -> None:
-        def issue(name: str, role: str) -> sdk.Client:
-            return sdk.Client(url, token=command.run("users", "issue", NAME, name, "--role", role)["secret"])
+        self._command, self._url = command, url
+        self._refused = {"an anonymous caller": (sdk.Client(url), "deposit", "unauthorized")}
 
-        self.teller = issue("teller", "teller")
-        self._refused = {
-            "an anonymous caller": (sdk.Client(url), "deposit", "unauthorized"),
-            "a revoked key": (issue("former", "teller"), "deposit", "unauthorized"),
-            "a key with another role": (issue("guest", "guest"), "deposit", "forbidden"),
-            "the teller": (self.teller, "audit", "not_found"),
+    def issue_keys(self) -> sdk.Client:
+        """Returns the teller. All earlier keys have to be invalid."""
+        if earlier := self._refused.get("the teller"):
+            self._refused["the earlier teller"] = (earlier[0], "deposit", "unauthorized")
+        teller = self._issue("teller", "teller")
+        self._refused |= {
+            "a revoked key": (self._issue("former", "teller"), "deposit", "unauthorized"),
+            "a key with another role": (self._issue("guest", "guest"), "deposit", "forbidden"),
+            "the teller": (teller, "audit", "not_found"),
         }
-        command.run("users", "revoke-key", NAME, "former")
+        self._command.run("users", "revoke-key", NAME, "former")
+        return teller
 
     def lack_refusal(self) -> str | None:
         """Names a caller that has no answer yet."""
@@ -36,3 +40,7 @@ class Visitors:
             else:
                 raise Violation(f"{caller} has called `{verb}`")
         return None
+
+    def _issue(self, name: str, role: str) -> sdk.Client:
+        issued = self._command.run("users", "issue", NAME, name, "--role", role)
+        return sdk.Client(self._url, token=issued["secret"])

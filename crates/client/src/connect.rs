@@ -13,6 +13,7 @@
 
 mod book;
 mod clock;
+mod discovery;
 mod engine;
 mod link;
 mod streams;
@@ -31,6 +32,7 @@ use smr_text::untrusted::one_line;
 use smr_wire::Hint;
 use smr_wire::client::{Descriptor, ProofKind};
 use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KeyHeader};
+use smr_wire::web::{Bound, Sealed};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::engine::{Engine, Mail};
@@ -57,7 +59,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates the client with `key` of the service in `descriptor`. It connects in the background.
+    /// Creates the client with `key` of the service in `descriptor`. It connects in the background. If an
+    /// endpoint is a URL, the client asks it for further addresses while none of the others answers.
     ///
     /// # Errors
     /// The descriptor or a setting is invalid.
@@ -149,6 +152,17 @@ impl Client {
             return Err(Failure::Closed);
         }
         result.await.unwrap_or(Err(Failure::Abandoned))
+    }
+
+    /// Sends an envelope, and returns the outcome with the proof that names it. A denial or fault is such an
+    /// outcome too.
+    ///
+    /// # Errors
+    /// As [`Client::call`]. An envelope with an idempotency key can be sent again after any of them.
+    pub async fn relay(&self, sealed: &Sealed, limit: Duration) -> Result<Bound, Failure> {
+        let Proven { outcome, proof, .. } = self.call_within(sealed.command(), limit).await?;
+        let outcome = smr_wire::decode(&outcome, outcome.len()).expect("the invocation has encoded it");
+        Ok(Bound { question: sealed.envelope.digest(), outcome, proof })
     }
 
     /// As [`Client::call`], but all calls with this idempotency `key` execute `command` at most once, also

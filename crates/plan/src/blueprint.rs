@@ -93,7 +93,8 @@ pub struct Blueprint {
     /// Only an offer sets it: the key with which it reads the streams of `webhooks`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhook_client: Option<PublicKey>,
-    /// Only an offer sets it: replicas fetch keys through [this guard](smr_transport::outbound::Guard::public_and).
+    /// Only an offer sets it: replicas fetch keys through [this
+    /// guard](smr_transport::outbound::Guard::public_and).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_hosts: Option<Vec<String>>,
     /// What the service promises.

@@ -20,18 +20,23 @@ use smr_replica::programs::{Begins, Programs, Release, Released};
 use smr_replica::sessions::{LogPosition, Opening, Session};
 use smr_replica::settling::{Account, CommandRun, Finding, Report};
 use smr_replica::system::{SystemCommand, SystemState};
+use smr_replica::web::KeyReport;
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Config, FirstConfiguration, Genesis, Member, Membership, Message,
-    NewAdministrator, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
-    RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, Upgrade, Version,
-    ZoneGrant, ZoneReadmission,
+    NewAdministrator, NewPolicy, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate,
+    Reconfiguration, RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, Upgrade,
+    Version, ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::IdempotencyKey;
+use smr_wire::web::{Bound, Content, Envelope, Identity, Once, Reason, Sender};
 use smr_wire::{
-    ClientId, ConfigurationNumber, Epoch, Outcome, ReplicaId, RequestNumber, SessionId, Slot, Timestamp,
+    ClientId, ConfigurationNumber, Epoch, Outcome, ReplicaId, RequestNumber, ServiceId, SessionId, Slot,
+    Timestamp,
 };
 use smr_wire_fuzz::pins::Pins;
+
+use crate::common::provider;
 
 fn hash(bytes: &[u8]) -> String {
     Digest::plain(&[bytes]).to_string()
@@ -276,5 +281,24 @@ fn encodings_are_unchanged() {
     pins.add("system.pause-order", &Order::from(order), hash);
     let order = SetTime::sign(&administrator, genesis.service(), 4, Timestamp(7));
     pins.add("system.set-time", &Order::from(order), hash);
+    add_web(&mut pins, genesis.service(), &administrator);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
+}
+
+/// Applications store the ids of users, and generated clients outlive a release.
+fn add_web(pins: &mut Pins, service: ServiceId, key: &IdentityKey) {
+    let (keys, issuer) = (provider::keys(&[1]), provider::ISSUER.to_owned());
+    let user = Identity::Subject { issuer: issuer.clone(), subject: "ann".into() };
+    let ids = [user, Identity::ApiKey("job".into()), Identity::Anonymous(key.public())].map(|it| it.id());
+    pins.add("web.ids", &ids, hash);
+    let once = Some(Once { key: IdempotencyKey::of(b"a"), kept_until: Some(Timestamp(9)), replaces: None });
+    let (sender, content) = (Sender::Login(key.public()), Content::Call { once, command: b"pay".to_vec() });
+    let envelope =
+        Envelope { service, sender, nonce: [1; 16], not_after: Timestamp(7), wants_proof: true, content };
+    pins.add("web.leaf", &Bound::leaf(&envelope.digest(), &Reason::Clock.because("late").into()), hash);
+    pins.add("web.command", &envelope.seal(key).command(), hash);
+    let order = NewPolicy::sign(key, service, 1, Some(provider::policy(keys.clone())));
+    pins.add("system.policy", &Order::from(order), hash);
+    let report = KeyReport { issuer, fetched: Timestamp(7), keys: keys.into_iter().collect() };
+    pins.add("system.provider-keys", &SystemCommand::ProviderKeys(report), hash);
 }

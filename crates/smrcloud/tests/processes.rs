@@ -52,6 +52,7 @@ mod scripts;
 mod settings;
 mod strangers;
 mod unattended;
+mod web;
 mod wishes;
 mod zones;
 

@@ -29,6 +29,8 @@ def run(service: Service, random: Random) -> None:
                     service.command.run("backups", "--remove", str(kept["id"]))
             _restore(service, backup, "--name", NAME)
             service.start_gateways()
+            # After an erasure, an offer cannot know which API keys were revoked, so it restores none.
+            service.clients.replace_teller(service.visitors.issue_keys())
     else:
         _restore(service, backup, "--passphrase-file", PASSPHRASE)
     service.clients.repeat_lost_writes(before)

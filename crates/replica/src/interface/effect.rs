@@ -272,7 +272,8 @@ pub enum Effect {
     Deal(Box<Attempt>),
     /// Change the stored keys, also in a service in memory. If that fails, the replica asks again.
     ChangeKeys(KeyChange),
-    /// Fetch the keys of an OpenID provider; see [`crate::web::Policy`]. If that fails, the replica asks again.
+    /// Fetch the keys of an OpenID provider; see [`crate::web::Policy`]. If that fails, the replica asks
+    /// again.
     FetchKeys {
         issuer: String,
         private_hosts: Option<Vec<String>>,

@@ -86,6 +86,7 @@ impl Version {
     /// - A write of a value without an encoding is a fault.
     /// - Only `state_bytes_max` limits the built-in applications `kv` and `bank`.
     /// - Sequences leave gaps, and a client can shorten the time of its idempotency keys.
+    /// - A command can carry the envelope of a [user](crate::web), and its reply then names that envelope.
     pub const V0_4_0: Version = Version(11);
 
     /// The latest version that this program follows.

@@ -29,8 +29,8 @@ impl Bound {
         matches!(outcome, Outcome::Answer(_) | Outcome::Fault(_))
     }
 
-    /// The leaf in the block of replies: `SHA-256(0x00 "SMRCLOUD-BOUND-V1" question SHA-256(outcome))`. It has
-    /// one byte more than [`Reply::leaf`], so no answer of an application can pass for it.
+    /// The leaf in the block of replies: `SHA-256(0x00 "SMRCLOUD-BOUND-V1" question SHA-256(outcome))`. It
+    /// has one byte more than [`Reply::leaf`], so no answer of an application can pass for it.
     #[must_use]
     pub fn leaf(question: &Digest, outcome: &Outcome) -> Digest {
         let outcome = Digest::plain(&[&crate::encode(outcome)]);

@@ -1,4 +1,5 @@
-//! Fetches the keys of OpenID providers, by OpenID Connect Discovery 1.0, section 4. The replica decides when.
+//! Fetches the keys of OpenID providers, by OpenID Connect Discovery 1.0, section 4. The replica decides
+//! when.
 //!
 //! Each fetch has a thread of its own, because a slow provider must not delay signatures or checkpoints.
 

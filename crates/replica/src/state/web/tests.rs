@@ -66,7 +66,10 @@ fn a_key_holds_while_the_latest_reports_of_two_current_members_have_it() {
     let mut replaced = service.clone();
     replaced.group.keys[1] = browser(9);
     assert!(!replaced.has_key(1), "a former member does not count");
-    assert!(!Service { now: NOW.plus_ms(86_400_000), ..service.clone() }.has_key(1), "nor does an old report");
+    assert!(
+        !Service { now: NOW.plus_ms(86_400_000), ..service.clone() }.has_key(1),
+        "nor does an old report"
+    );
 
     service.report(1, NOW.plus_ms(1), &[2]);
     service.report(1, NOW, &[1]);
