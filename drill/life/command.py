@@ -50,8 +50,11 @@ class Command:
 
     def new_key(self, file: str) -> str:
         """Returns its public half."""
-        made = subprocess.check_output([self._program, "key", file, "--json"], cwd=self._folder)
-        return str(json.loads(made)["public_key"])
+        at, self._at = self._at, ()
+        try:
+            return str(self.run("key", file)["public_key"])
+        finally:
+            self._at = at
 
     def stop_started(self) -> None:
         """Ends the commands of `start`. An offer continues."""

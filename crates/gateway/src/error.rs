@@ -166,7 +166,7 @@ impl From<Denial> for Error {
             Reason::Invalid => Code::Forbidden.because(text),
             Reason::SignedOut | Reason::Token => Code::Unauthorized.because(text),
             Reason::Clock => Code::Busy.because(format!("{text}; check the clock of the gateway")),
-            Reason::Limit => Code::Busy.because(text),
+            Reason::Limit => Code::Limited.because(text),
             _ => Code::Unknown.because(text),
         }
     }

@@ -209,9 +209,12 @@ fn optional<'a>(reader: &mut Reader<'a>, key: &'static str) -> Option<Found<&'a 
 
 fn name(reader: &mut Reader<'_>, key: &str, found: &Found<&str>) -> String {
     let name = found.value.trim();
-    if name.is_empty() || name.contains(char::is_control) {
+    if name.is_empty() || name.contains("..") || name.contains(char::is_control) {
         let message = format!("`{key}` cannot be {}", quoted(found.value));
         reader.problem(found.span.clone(), message, "write it as it stands in the provider's tokens");
+    } else if key == "claims" && name.contains([',', ' ']) {
+        let message = format!("{} would be the name of one claim", quoted(found.value));
+        reader.problem(found.span.clone(), message, r#"write a list, such as claims = ["name", "email"]"#);
     }
     name.to_owned()
 }
@@ -268,6 +271,7 @@ mod tests {
             ("PROVIDER\nkeys = '{\"keys\":[]}'", "paste the document"),
             (&format!("PROVIDER\nclaims = '{}'", "a".repeat(13_000)), "take more than"),
             (&format!("gateways = '{}'", key()), "also in [access]"),
+            ("PROVIDER\nclaims = 'name,email'", "name of one claim"),
         ] {
             let error = own("", &lines.replace("PROVIDER", PROVIDER)).unwrap_err();
             assert!(error.contains(reason), "{lines}: {error}");

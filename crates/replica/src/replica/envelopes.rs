@@ -7,10 +7,11 @@
 //!   before gets [`Refusal::Stale`], which names no question.
 //! - A repeat of an idempotency key gets the earlier outcome only if the commands are equal.
 
-use smr_app::HostCommand;
 use smr_app::reply_room::ReplyRoom;
+use smr_app::{CommandFault, HostCommand};
 use smr_crypto::{Digest, PublicKey};
-use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY};
+use smr_uds::Fault;
+use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, TRY_LATER};
 use smr_wire::idempotency::KeyHeader;
 use smr_wire::web::{
     Content, Denial, Envelope, Identity, Once, Reason, Sealed, Sender, Visitor, sign_in_nonce,
@@ -25,6 +26,9 @@ use crate::state::idempotency::{Finding, Keyed, Resolution, Share};
 use crate::state::rights::Right;
 use crate::state::sessions::{Key, Verdict, bytes_of};
 use crate::state::web::{KeyTerms, NoLogin, Purpose, Question};
+
+const SHARE_FULL: &str = "the idempotency keys of recent writes fill their room, of which a user has 1 MiB; \
+                          write again when some have expired, or use an API key";
 
 /// Most tokens that a slot verifies. The event loop does that.
 const SIGN_INS_MAX: usize = 32;
@@ -44,6 +48,8 @@ enum Cause {
     Ended(Outcome),
     /// Its idempotency key is taken, or has no room.
     Keyed(Box<Keyed>, Finding),
+    /// Its new key exceeds the share of a visitor.
+    ShareFull,
 }
 
 impl Replica {
@@ -189,7 +195,7 @@ impl Replica {
                 keys.begin(keyed, kept_ms, &self.config);
                 return Ok(());
             }
-            Finding::Free => Finding::Full,
+            Finding::Free => return Err(Cause::ShareFull),
             taken => taken,
         };
         Err(Cause::Keyed(Box::new(keyed), finding))
@@ -222,6 +228,19 @@ impl Replica {
         Some(visitor.map(|visitor| self.host_command(client, visitor, command)))
     }
 
+    /// A wait beyond a quota has had no effect, and is no failure of the program. So its key is free again.
+    pub(super) fn excuse_waits(&self, members: &mut [Member]) {
+        let is_denied = |why: &str| why == CommandFault::Task(Fault::TooManyWaiting).to_string();
+        for Member { client, about, state, .. } in members.iter_mut().filter(|member| member.ran.is_some()) {
+            if let MemberState::Ended(Outcome::Fault(why)) = state
+                && self.system.web.running.contains_key(&(*client, *about))
+                && is_denied(why)
+            {
+                *why = format!("{TRY_LATER}too many commands wait already");
+            }
+        }
+    }
+
     /// Adds the replies to the envelopes of a slot that did not run, after [`Replica::end_keys`]. Returns the
     /// questions of these, and of the `members` that have run.
     pub(super) fn end_envelopes(
@@ -242,6 +261,7 @@ impl Replica {
                 Cause::Resent if self.system.parked.contains(&key) => continue,
                 Cause::Resent => (Outcome::Refused(Refusal::Stale), None),
                 Cause::Ended(outcome) => (outcome, None),
+                Cause::ShareFull => (Reason::Limit.because(SHARE_FULL).into(), None),
                 Cause::Keyed(keyed, finding) => self.repeat_of(&keyed, finding, now),
             };
             let index = members.len();
@@ -275,7 +295,7 @@ impl Replica {
 
 impl Unexecuted {
     pub(super) fn lacks_room(&self) -> bool {
-        matches!(self.cause, Cause::Keyed(_, Finding::Full))
+        matches!(self.cause, Cause::Keyed(_, Finding::Full) | Cause::ShareFull)
     }
 }
 

@@ -410,6 +410,7 @@ impl Replica {
         self.subscribers.note_exposed(&late);
         let pushes = take_pushes(&mut late);
         let mut members = self.end_members(slot, version, members, outcomes, late, &stops);
+        self.excuse_waits(&mut members);
         let mut copies = self.end_keys(time, lookups.keys, &mut members);
         let questions = self.end_envelopes(time, lookups.envelopes, &mut members, &mut copies);
         self.system.sessions.end_slot(slot);

@@ -193,6 +193,9 @@ impl Web {
         self.verify(&token, grant.issued, now, group)?;
         let user = grant.user.identity.id();
         let revoked = self.policy.as_ref().and_then(|policy| policy.revoked.get(&user));
+        if revoked.is_some_and(|time| time.since(now) > LOGIN_MS_MAX) {
+            return Err(BadToken::Blocked.into());
+        }
         if grant.issued < self.not_before || revoked.is_some_and(|time| grant.issued <= *time) {
             return Err(BadToken::Revoked.into());
         }

@@ -2,7 +2,7 @@
 
 use smr_app::{HostCommand, LateOutcome};
 use smr_replica::NewPolicy;
-use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL, freed_by};
+use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, freed_by};
 use smr_wire::web::{
     Bound, Content, Denial, Envelope, Identity, LIFE_MS_MAX, Once, Reason, Sealed, Sender, Visitor,
     sign_in_nonce,
@@ -218,7 +218,7 @@ fn anonymous_callers_share_one_room_for_keys_and_replies_are_signed_only_on_dema
         let Some(Reply { outcome, proof: ReplyProof::Channel { .. }, .. }) = reply else {
             panic!("{reply:?}")
         };
-        outcome == Outcome::Fault(KEYS_FULL.into())
+        Denial::of(&outcome).is_some_and(|denial| denial.reason == Reason::Limit)
     });
     assert_eq!((full, gateway.runs()), (Some(32), 32));
     assert!(matches!(gateway.relay(&gateway.call(ANN, Some(once("a")), "pay")), Outcome::Answer(_)));
@@ -237,6 +237,15 @@ fn large_replies_count_against_their_user_at_once_and_an_anonymous_key_is_brief(
     let lasting = Once { kept_until: Some(gateway.bench.clock.plus_ms(3_600_000)), ..once("d") };
     let (sender, call) = (Sender::Anonymous(key(ANN).public()), gateway.call(ANN, Some(lasting), "x"));
     assert_eq!(gateway.denial(&Envelope { sender, ..call.envelope }.seal(&key(ANN))), Some(Reason::Invalid));
+}
+
+#[test]
+fn a_wait_beyond_the_quota_frees_its_key() {
+    let mut gateway = Gateway::new(Config::default());
+    let pay = gateway.call(ANN, Some(once("a")), "pay");
+    let slot = gateway.hold(pay.command()).slot;
+    gateway.end(slot, Some(CommandOutcome::Fault(smr_uds::Fault::TooManyWaiting.into())), Vec::new());
+    assert!(freed_by(&gateway.relay(&pay)).is_some());
 }
 
 #[test]

@@ -370,11 +370,22 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
             "Ctrl-C ends it and deletes the state: durability is \"memory\".\n".to_owned()
         }
     };
+    // With `[web]`, the service lists its clients, so `call` without a key would be refused.
+    let of_web = [
+        format!("gateway {name} --public"),
+        format!("users issue {name} NAME --role ROLE"),
+        format!("client {name} --typescript --url URL"),
+        format!("status {name}"),
+    ];
+    let commands = match blueprint.web {
+        Some(_) => of_web.map(|line| format!("  {smrcloud} {line}")).to_vec(),
+        None => first_commands(name, Some(&blueprint.application)),
+    };
     format!(
         "{}\nself-test    {self_test}\n\nTry{}:\n{}\n{end}",
         apply::words(deployed),
         if detached { "" } else { ", in another terminal" },
-        first_commands(name, Some(&blueprint.application)).join("\n")
+        commands.join("\n")
     )
 }
 

@@ -27,7 +27,7 @@ pub enum Reason {
     /// `later`: a repeat may succeed soon. The replicas fetch the provider's keys, or the command with this
     /// idempotency key still runs.
     Later,
-    /// `limit`: there is no room for another login.
+    /// `limit`: there is no room for another login, or idempotency key of a visitor.
     Limit,
     /// `lost`: the command with this idempotency key has run, and its reply had no room.
     Lost,

@@ -78,6 +78,8 @@ pub(super) enum BadToken {
     Old,
     #[error("the token was issued before a revocation of its user, or a restore of the service")]
     Revoked,
+    #[error("the owner of the service has blocked this user")]
+    Blocked,
     #[error("the user's roles and claims have more than {USER_BYTES_MAX} bytes")]
     TooManyClaims,
     #[error("the provider has no key that has signed the token")]

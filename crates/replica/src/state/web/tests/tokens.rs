@@ -134,6 +134,21 @@ fn each_wrong_form_header_and_signature_is_refused_with_its_cause() {
 }
 
 #[test]
+fn the_token_of_a_revoked_or_blocked_user_is_refused() {
+    let (mut service, ann) =
+        (Service::new(Vec::new()), Identity::Subject { issuer: ISSUER.into(), subject: "ann".into() });
+    for (time, expected) in
+        [(NOW.0 - 1, Ok(())), (NOW.0, Err(BadToken::Revoked)), (u64::MAX, Err(BadToken::Blocked))]
+    {
+        service.web.set_policy(
+            2,
+            Some(Policy { revoked: [(ann.id(), Timestamp(time))].into(), ..policy(keys(&[1])) }),
+        );
+        assert_verdict(&service, &with(&json!({})), &Purpose::Bound("bound".into()), expected);
+    }
+}
+
+#[test]
 fn a_key_set_gives_only_keys_that_may_sign_tokens() {
     let count = |keys: Vec<Value>| {
         ProviderKey::all_in(json!({"keys": keys}).to_string().as_bytes()).map(|all| all.len())
