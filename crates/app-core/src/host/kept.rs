@@ -15,7 +15,7 @@ use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use super::pending::PendingCommand;
-use super::times;
+use super::times::Times;
 use crate::application::RestoreError;
 use crate::state::{Chunk, Timer, TimerBlocks, TimerPages};
 use crate::timers::{Listed, Timers, by_time};
@@ -123,7 +123,8 @@ impl HostState {
     pub(super) fn header(&self) -> Vec<Chunk> {
         let mut bytes = smr_wire::encode(&(self.trace, &self.waiting, &self.listed));
         let [by_time, by_name, held] = self.pages.blocks();
-        let (times, has_time) = (times::of(&self.waiting), self.time > Timestamp(0) || !held.is_empty());
+        let times = Vec::from_iter(self.waiting.iter().map(|pending| pending.times));
+        let has_time = self.time > Timestamp(0) || !held.is_empty();
         let has_blocks = has_time || self.pages.page_bytes() > 0;
         if has_blocks || times.iter().any(Option::is_some) {
             smr_wire::encode_onto(&mut bytes, &times);
@@ -153,13 +154,26 @@ impl HostState {
 fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
     let (trace, mut waiting, listed): (u64, Vec<_>, _) = BorshDeserialize::deserialize(&mut bytes)?;
     if !bytes.is_empty() {
-        times::read(&mut bytes, &mut waiting)?;
+        read_times(&mut bytes, &mut waiting)?;
     }
     let (by_time, by_name) =
         if bytes.is_empty() { Default::default() } else { BorshDeserialize::deserialize(&mut bytes)? };
     let (time, held) = if bytes.is_empty() { Default::default() } else { borsh::from_slice(bytes)? };
     let blocks = [by_time, by_name, held];
     Ok((HostState { trace, waiting, listed, pages: TimerPages::default(), time }, blocks))
+}
+
+/// Reads the times of `waiting` from the beginning of `bytes`.
+fn read_times(bytes: &mut &[u8], waiting: &mut [Arc<PendingCommand>]) -> std::io::Result<()> {
+    let times = Vec::<Option<Times>>::deserialize(bytes)?;
+    if times.len() != waiting.len() {
+        let error = format!("{} commands wait, but {} have times", waiting.len(), times.len());
+        return Err(std::io::Error::other(error));
+    }
+    for (pending, times) in waiting.iter_mut().zip(times) {
+        Arc::make_mut(pending).times = times;
+    }
+    Ok(())
 }
 
 /// The state in `chunks` without the commands that wait on a condition. Their clients belong to a service

@@ -8,13 +8,11 @@
 //! in time, and one that is woken too late has no effect.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::Timestamp;
 
 use super::CommandFault;
-use super::pending::PendingCommand;
 
 /// The deadlines of a slot's commands in agreed time, by position. Other commands have none.
 pub type Deadlines = BTreeMap<u32, Timestamp>;
@@ -37,22 +35,4 @@ impl Times {
         smr_uds::set_time(now.0, self.deadline.map_or(u64::MAX, |deadline| deadline.0));
         Ok(())
     }
-}
-
-/// The times of waiting commands, as checkpoints contain them.
-pub(super) fn of(waiting: &[Arc<PendingCommand>]) -> Vec<Option<Times>> {
-    waiting.iter().map(|pending| pending.times).collect()
-}
-
-/// Reads the times of `waiting` from the beginning of `bytes`.
-pub(super) fn read(bytes: &mut &[u8], waiting: &mut [Arc<PendingCommand>]) -> std::io::Result<()> {
-    let times = Vec::<Option<Times>>::deserialize(bytes)?;
-    if times.len() != waiting.len() {
-        let error = format!("{} commands wait, but {} have times", waiting.len(), times.len());
-        return Err(std::io::Error::other(error));
-    }
-    for (pending, times) in waiting.iter_mut().zip(times) {
-        Arc::make_mut(pending).times = times;
-    }
-    Ok(())
 }
