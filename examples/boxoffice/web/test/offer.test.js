@@ -57,13 +57,15 @@ test("no call of a browser fails while a place is drained and a gateway dies", a
   const load = async () => {
     while (isDraining) await book();
   };
-  await Promise.all([
-    scene.shell(`smrcloud places --drain ${drained}`).finally(() => (isDraining = false)),
-    load(),
-  ]);
+  const drain = async () => {
+    await scene.shell(`smrcloud places --drain ${drained}`);
+    // The status of an offer is some seconds old.
+    await until("the replica has moved", async () => !(await places()).includes(drained));
+    const [move] = await at("operations");
+    await at(`operations ${move.id}`);
+  };
+  await Promise.all([drain().finally(() => (isDraining = false)), load()]);
   t.diagnostic(`${booked - 1} bookings during the drain`);
-  // The status of an offer is some seconds old.
-  await until("the replica has moved", () => book().then(async () => !(await places()).includes(drained)));
 
   await gateways.shift().stop("SIGKILL");
   await book();
