@@ -48,6 +48,7 @@ pub struct Limits {
 
 /// Why a request has no usable answer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum Failure {
     /// Nothing was sent.
     #[error(transparent)]
