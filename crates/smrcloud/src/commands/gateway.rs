@@ -37,10 +37,11 @@ pub(crate) struct Gateway {
     /// Serve etcd's v3 API at this IP address and port instead, for a service with `builtin = "etcd"`.
     #[arg(long, value_name = "ADDR", conflicts_with_all = ["listen", "keys_for", "keys_bytes"])]
     etcd: Option<SocketAddr>,
-    /// Serve the web instead: only the verbs and streams with `allow`, for a service with [web].
+    /// Serve the web instead: only the verbs and streams with `allow`, for a service with `[web]`.
     #[arg(long, conflicts_with_all = ["keys_for", "keys_bytes", "tls_client_ca"])]
     public: bool,
-    /// Let pages of this origin call, besides those in [web], which a descriptor file lacks. May be repeated.
+    /// Let pages of this origin call, besides those in `[web]`, which a descriptor file lacks. May be
+    /// repeated.
     #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = smr_plan::description::origin)]
     origin: Vec<String>,
     #[command(flatten)]
