@@ -26,6 +26,8 @@ const (
 	typedProtocolVersion = 3
 	// webProtocolVersion has commands and streams that allow visitors.
 	webProtocolVersion = 4
+	// indexProtocolVersion has indexes, and streams with a greatest age.
+	indexProtocolVersion = 5
 )
 
 // Application is a set of commands and containers. Declare all of them before [Application.Run], in the same

@@ -7,7 +7,7 @@ import (
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
 
-// ScanOption narrows or reverses a [Table.Scan].
+// ScanOption narrows or reverses a [Table.Scan] or a [Table.Page].
 type ScanOption struct{ apply func(*scan) }
 
 // From leaves out the keys before start.
@@ -44,7 +44,7 @@ type scan struct {
 	isBackward bool
 }
 
-func scanOperation(options []ScanOption) *pb.Operation {
+func newScan(options []ScanOption) *scan {
 	s := &scan{}
 	for _, option := range options {
 		option.apply(s)
@@ -52,6 +52,11 @@ func scanOperation(options []ScanOption) *pb.Operation {
 	if s.prefix != "" {
 		s.narrowToPrefix()
 	}
+	return s
+}
+
+func scanOperation(options []ScanOption) *pb.Operation {
+	s := newScan(options)
 	if s.isBackward {
 		return &pb.Operation{Operation: &pb.Operation_ScanBack{ScanBack: &s.keys}}
 	}

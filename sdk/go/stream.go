@@ -3,6 +3,7 @@ package smrcloud
 import (
 	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
@@ -40,6 +41,14 @@ func (s *Stream[V]) Allow(visitors Visitors) *Stream[V] {
 		panic(fmt.Sprintf("smrcloud: cannot describe the events of %s: %v", place, err))
 	}
 	declared.EventSchema = &schema
+	return s
+}
+
+// MaxAge drops older events, unless they wait for an acknowledgement. It is at least one second.
+func (s *Stream[V]) MaxAge(age time.Duration) *Stream[V] {
+	s.app.requireNotStarted()
+	s.app.declaration.Containers[s.container.index].Stream.AgeMsMax = new(milliseconds("age", age))
+	s.app.needVersion(indexProtocolVersion)
 	return s
 }
 

@@ -1,12 +1,18 @@
 package smrcloud
 
-import "github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+import (
+	"reflect"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
+	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
+)
 
 // Table holds values by key. Keys are UTF-8, and sorted by their bytes. Values are copied in and out.
 //
 // In an atomic application, Get, Put, Delete and Scan lock their keys until the command ends. In any other,
 // each call locks only while it runs: to decide on a value and then change it, lock it.
 type Table[V any] struct {
+	app       *Application
 	container container
 	codec     codec[V]
 }
@@ -17,13 +23,15 @@ type Table[V any] struct {
 // In a strict service, a write panics if its value would be read as another one, as with an unexported field.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
+	declared.RowSchema = jsonvalue.Standalone(reflect.TypeFor[V]())
 	codec := newJSONCodec[V](name)
-	return &Table[V]{addTypedContainer(app, declared, codec), codec}
+	return &Table[V]{app, addTypedContainer(app, declared, codec), codec}
 }
 
 // NewBytesTable declares a table whose values are stored unchanged. A nil slice is an empty value.
 func NewBytesTable(app *Application, name string) *Table[[]byte] {
-	return &Table[[]byte]{app.addContainer(&pb.Container{Name: name, Kind: pb.Container_TABLE}), bytesCodec{}}
+	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE}
+	return &Table[[]byte]{app, app.addContainer(declared), bytesCodec{}}
 }
 
 // Get returns the value of a key, or the zero value and false.

@@ -316,6 +316,10 @@ def chosen(arguments: list[str]) -> Application:
             import typed_stub
 
             return typed_stub.app
+        case ["indexes"]:
+            import indexes_stub
+
+            return indexes_stub.app
         case ["users"]:
             import users_stub
 

@@ -1,8 +1,10 @@
+import assert from "node:assert";
+
 import { keepConsoleLocal } from "./agreed.js";
 import { commandJob, type CommandOptions, declareCommand, type TypedOptions } from "./command.js";
 import { Components } from "./components.js";
 import { Cell, Counter, Mutex, Sequence, Stream } from "./containers.js";
-import { bytesCodec, checkInteger, checkText, type Codec, withoutNull } from "./encoding.js";
+import { bytesCodec, checkInteger, checkText, type Codec, encodeDuration, withoutNull } from "./encoding.js";
 import { MisuseError } from "./errors.js";
 import {
   type Command,
@@ -15,6 +17,7 @@ import { jsonSchemaOf } from "./json-schema.js";
 import type { JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
 import { type Conversion, conversionJob, type JsonConversion } from "./migration.js";
+import { describeRow } from "./row-schema.js";
 import { RULES } from "./rules.js";
 import { isDescribed, type Schema } from "./schema.js";
 import { attach } from "./stream.js";
@@ -35,6 +38,8 @@ export class Application {
   readonly #migrations: Migration[] = [];
   readonly #components = new Components();
   readonly #handlers: Handlers = { commands: [], codecs: new Map(), conversions: new Map() };
+  /** By container. They are described at the start, since one may refer to a later constant. */
+  readonly #rowSchemas = new Map<number, Schema | undefined>();
   #readsSamples = false;
   #hasStarted = false;
 
@@ -46,11 +51,13 @@ export class Application {
   /** A table of JSON values other than null. Only a `schema` checks them against `Value`. */
   table<Value>(name: string, options: ContainerOptions<Value> = {}): Table<Value> {
     const { index, codec } = this.#declareJson("table", { name, kind: Kind.TABLE }, options);
-    return new Table(index, withoutNull(codec));
+    this.#rowSchemas.set(index, options.schema);
+    return new Table(index, withoutNull(codec), () => this.#editable(index), options.schema);
   }
 
   bytesTable(name: string): Table<Uint8Array> {
-    return new Table(this.#declare({ name, kind: Kind.TABLE, json: false }), bytesCodec);
+    const index = this.#declare({ name, kind: Kind.TABLE, json: false });
+    return new Table(index, bytesCodec, () => this.#editable(index));
   }
 
   /** One JSON value, which is `first` until a command sets it. */
@@ -61,9 +68,10 @@ export class Application {
 
   /** Events of an atomic application, with JSON values as in a table. */
   stream<Value>(name: string, options: StreamOptions<Value> = {}): Stream<Value> {
-    const { readable = false, untilAcknowledged = false, bytesMax: most } = options;
+    const { readable = false, untilAcknowledged = false, bytesMax: most, ageMaxMs } = options;
     const bytesMax = most === undefined ? undefined : BigInt(checkInteger("bytesMax", most));
-    const stream = { readable, untilAcknowledged, bytesMax, ...this.#expose(name, options) };
+    const ageMsMax = ageMaxMs === undefined ? undefined : encodeDuration("ageMaxMs", ageMaxMs);
+    const stream = { readable, untilAcknowledged, bytesMax, ageMsMax, ...this.#expose(name, options) };
     const { index, codec } = this.#declareJson("stream", { name, kind: Kind.STREAM, stream }, options);
     return new Stream(index, codec);
   }
@@ -162,7 +170,10 @@ export class Application {
       token,
       name: this.#name,
       commands: this.#commands,
-      containers: this.#containers,
+      containers: this.#containers.map((each, index) => ({
+        ...each,
+        rowSchema: describeRow(this.#rowSchemas.get(index)),
+      })),
       hasFallback: this.#handlers.fallback !== undefined,
       ownMemory: this.#handlers.memory !== undefined,
       atomic: this.#isAtomic,
@@ -178,6 +189,8 @@ export class Application {
 
   /** A host that would ignore a part of the declaration refuses this version. */
   #lowestVersion(): number {
+    if (this.#containers.some(({ indexes, stream }) => indexes.length > 0 || stream?.ageMsMax !== undefined))
+      return 5;
     if (this.#commands.some(({ allow }) => allow) || this.#containers.some(({ stream }) => stream?.allow))
       return 4;
     const isTyped = (each: Command) =>
@@ -201,7 +214,7 @@ export class Application {
 
   #declareJson<Value>(
     kind: Owner["kind"],
-    container: Omit<Container, "json">,
+    container: Omit<Container, "json" | "indexes">,
     options: ContainerOptions<Value>,
   ) {
     const index = this.#declare({ ...container, json: true });
@@ -231,10 +244,15 @@ export class Application {
     return this.#migrations.push(migration) - 1;
   }
 
-  #declare(container: Container): number {
+  #declare(container: Omit<Container, "indexes">): number {
     this.#checkNotStarted();
     checkText(container.name);
-    return this.#containers.push(container) - 1;
+    return this.#containers.push({ ...container, indexes: [] }) - 1;
+  }
+
+  #editable(container: number): Container {
+    this.#checkNotStarted();
+    return this.#containers[container] ?? assert.fail(`container ${container} is not declared`);
   }
 
   #checkNotStarted(): void {
@@ -267,4 +285,6 @@ export interface StreamOptions<Value> extends JsonOptions {
   untilAcknowledged?: boolean;
   /** Beyond it, the oldest events are dropped. The default is 16 MiB. */
   bytesMax?: number;
+  /** Older events are dropped, unless they wait for an acknowledgement. At least 1,000. */
+  ageMaxMs?: number;
 }

@@ -66,7 +66,7 @@ export function mismatchOf(what: string): (path: string, message: string) => Typ
     new TypeError(`${what} does not fit its schema${path && ` at ${path}`}: ${message}`);
 }
 
-function validate<Output>(schema: Schema<unknown, Output>, value: unknown): Verdict<Output> {
+export function validate<Output>(schema: Schema<unknown, Output>, value: unknown): Verdict<Output> {
   const verdict = schema["~standard"].validate(value);
   if (!types.isPromise(verdict)) return verdict;
   // Zod also gives a promise if a refinement throws. Its rejection must not end the process.

@@ -1,7 +1,12 @@
 import { Access, Grant, LockedEntry } from "./access.js";
 import type { Context } from "./context.js";
-import { type Codec, decodeText, encodeLimit, encodeText } from "./encoding.js";
+import { checkText, type Codec, decodeText, encodeLimit, encodeText } from "./encoding.js";
+import type { Container } from "./generated/smrcloud/v1/application.js";
 import type { Entry, Lock } from "./lock.js";
+import { type Page, type Paging, readPage } from "./page.js";
+import { describeRow, findField } from "./row-schema.js";
+import type { JsonSchema, Schema } from "./schema.js";
+import { type CheckedPaths, type FieldTypes, Index, type IndexOptions } from "./table-index.js";
 
 /** No text in UTF-8 has this byte. */
 const ABOVE_UTF8 = Uint8Array.of(0xff);
@@ -14,10 +19,38 @@ const ABOVE_UTF8 = Uint8Array.of(0xff);
  */
 export class Table<Value> {
   readonly #access: Access<Value, undefined>;
+  readonly #editable: () => Container;
+  readonly #schema: Schema | undefined;
 
   /** @internal */
-  constructor(container: number, codec: Codec<Value>) {
+  constructor(container: number, codec: Codec<Value>, editable: () => Container, schema?: Schema) {
     this.#access = new Access(container, codec, () => undefined);
+    this.#editable = editable;
+    this.#schema = schema;
+  }
+
+  /**
+   * Declares an index over fields such as `["name", "address.city"]`, in an atomic application. A row in
+   * which one of them is missing or null is not in the index.
+   */
+  index<const Paths extends readonly string[]>(
+    name: string,
+    fields: Paths extends CheckedPaths<Value, Paths> ? Paths : NoInfer<CheckedPaths<Value, Paths>>,
+    options?: IndexOptions,
+  ): Index<Value, FieldTypes<Value, Paths>>;
+  index(name: string, fields: unknown, { unique = false }: IndexOptions = {}): unknown {
+    const table = this.#editable();
+    const place = `index "${checkText(name)}" of "${table.name}"`;
+    if (!Array.isArray(fields)) throw new TypeError(`${place} needs an array of fields`);
+    const row = JSON.parse(describeRow(this.#schema) ?? "{}") as JsonSchema;
+    const found = fields.map((path: string) => findField(row, path, place));
+    const declared = {
+      name,
+      unique,
+      fields: found.map(({ pointer }) => pointer),
+      orders: found.map(({ order }) => order),
+    };
+    return new Index(this.#access, table.indexes.push(declared) - 1, declared);
   }
 
   get(ctx: Context, key: string): Promise<Value | undefined> {
@@ -45,6 +78,11 @@ export class Table<Value> {
       range.backwards ? { container, scanBack: scan } : { container, scan },
     );
     return entries.map(({ key, value = new Uint8Array() }) => [decodeText(key), codec.decode(value)]);
+  }
+
+  /** As `scan`, in pages of `limit` rows. */
+  async page(ctx: Context, range: Range & Paging = {}): Promise<Page<Value>> {
+    return await readPage(ctx, this.#access, { keys: boundsOf(range) }, range);
   }
 
   lock(ctx: Context, key: string): Promise<Entry<Value> & Lock> {

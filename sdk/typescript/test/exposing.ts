@@ -6,4 +6,5 @@ const options = (part: string) => (process.env.EXPOSED === part ? { allow: "user
 const app = new Application("exposing", { atomic: true });
 app.command("sell", options("command"), () => "ok");
 app.stream("sales", options("stream"));
+if (process.env.AGE_MS) app.stream("log", { ageMaxMs: Number(process.env.AGE_MS) });
 await app.run();

@@ -28,6 +28,7 @@ await (await chosen(process.argv.slice(2))).run();
 async function chosen([variant, ...further]: string[]): Promise<Application> {
   if (variant === "typed") return (await import("./typed-stub.js")).typedApp;
   if (variant === "releases") return (await import("./releases-stub.js")).version(further.at(-1) ?? "1");
+  if (variant === "indexes") return (await import("./indexes-stub.js")).indexesApp;
   if (variant === "users") return (await import("./users-stub.js")).usersApp;
   if (variant === "sequence") return sequenceApp;
   return variant === "atomic" ? atomicApp : app;

@@ -28,6 +28,7 @@ macro_rules! command {
         Command::new($usage, handler)
     }};
 }
+pub(crate) use command;
 
 impl Stub {
     pub(crate) fn new() -> Stub {

@@ -35,6 +35,14 @@ fn rust_passes_the_conformance_scripts_for_types_users_and_releases() {
 }
 
 #[test]
+#[ignore = "starts real processes; .ci/run runs it"]
+fn rust_passes_the_conformance_scripts_for_indexes() {
+    let scripts = ["1-queries", "2-pages", "3-unique"].map(|name| format!("indexes/{name}.txt"));
+    let output = tried(&scripts, "stub", "indexes");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 fn a_rust_program_runs_in_two_processes_and_keeps_its_state_through_a_kill() {
     let script = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&script, "book mon Ann\n!kill\nwho mon\n= Ann\npid\n= ...\n= differs: one process...\n")

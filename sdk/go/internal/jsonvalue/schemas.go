@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"reflect"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -55,6 +56,19 @@ func (s *Schemas) Named() map[string]string {
 		named[name] = text(schema)
 	}
 	return named
+}
+
+// Standalone returns the schema of a type with its definitions, or nil if the type has none.
+func Standalone(t reflect.Type) *string {
+	// A JSONSchema that comes from an embedded nil pointer panics.
+	defer func() { _ = recover() }()
+	var s Schemas
+	schema, err := s.ofType(t)
+	if err != nil {
+		return nil
+	}
+	schema["$defs"] = s.definitions
+	return new(strings.ReplaceAll(text(schema), `"#/components/schemas/`, `"#/$defs/`))
 }
 
 // ofType returns a map that the caller may change.

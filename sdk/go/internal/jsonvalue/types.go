@@ -17,6 +17,7 @@ type Field struct {
 	Name        string
 	Type        reflect.Type
 	IsOptional  bool
+	goName      string
 	description string
 	// isQuoted is set where the option "string" applies.
 	isQuoted bool
@@ -83,6 +84,7 @@ func fieldsAt(t reflect.Type, depth int) ([]Field, error) {
 func newField(member reflect.StructField, depth int) Field {
 	tag := strings.Split(member.Tag.Get("json"), ",")
 	field := Field{Name: tag[0], Type: member.Type, description: member.Tag.Get("description"), depth: depth}
+	field.goName = member.Name
 	if field.Name == "" {
 		field.Name = member.Name
 	}

@@ -125,6 +125,55 @@ func (Container_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{11, 0}
 }
 
+type Index_Order int32
+
+const (
+	Index_BYTES  Index_Order = 0
+	Index_TIME   Index_Order = 1
+	Index_NUMBER Index_Order = 2
+)
+
+// Enum value maps for Index_Order.
+var (
+	Index_Order_name = map[int32]string{
+		0: "BYTES",
+		1: "TIME",
+		2: "NUMBER",
+	}
+	Index_Order_value = map[string]int32{
+		"BYTES":  0,
+		"TIME":   1,
+		"NUMBER": 2,
+	}
+)
+
+func (x Index_Order) Enum() *Index_Order {
+	p := new(Index_Order)
+	*p = x
+	return p
+}
+
+func (x Index_Order) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Index_Order) Descriptor() protoreflect.EnumDescriptor {
+	return file_smrcloud_v1_application_proto_enumTypes[2].Descriptor()
+}
+
+func (Index_Order) Type() protoreflect.EnumType {
+	return &file_smrcloud_v1_application_proto_enumTypes[2]
+}
+
+func (x Index_Order) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Index_Order.Descriptor instead.
+func (Index_Order) EnumDescriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12, 0}
+}
+
 type FromApplication struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Declaration   *Declaration           `protobuf:"bytes,1,opt,name=declaration,proto3" json:"declaration,omitempty"`
@@ -978,6 +1027,8 @@ type Container struct {
 	Json          bool                   `protobuf:"varint,3,opt,name=json,proto3" json:"json,omitempty"`
 	Stream        *Stream                `protobuf:"bytes,4,opt,name=stream,proto3" json:"stream,omitempty"`
 	HasGaps       *bool                  `protobuf:"varint,5,opt,name=has_gaps,json=hasGaps,proto3,oneof" json:"has_gaps,omitempty"`
+	Indexes       []*Index               `protobuf:"bytes,6,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	RowSchema     *string                `protobuf:"bytes,7,opt,name=row_schema,json=rowSchema,proto3,oneof" json:"row_schema,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1047,6 +1098,88 @@ func (x *Container) GetHasGaps() bool {
 	return false
 }
 
+func (x *Container) GetIndexes() []*Index {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
+func (x *Container) GetRowSchema() string {
+	if x != nil && x.RowSchema != nil {
+		return *x.RowSchema
+	}
+	return ""
+}
+
+type Index struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Fields        []string               `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
+	Unique        bool                   `protobuf:"varint,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	Orders        []Index_Order          `protobuf:"varint,4,rep,packed,name=orders,proto3,enum=smrcloud.v1.Index_Order" json:"orders,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Index) Reset() {
+	*x = Index{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Index) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Index) ProtoMessage() {}
+
+func (x *Index) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Index.ProtoReflect.Descriptor instead.
+func (*Index) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Index) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Index) GetFields() []string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
+func (x *Index) GetUnique() bool {
+	if x != nil {
+		return x.Unique
+	}
+	return false
+}
+
+func (x *Index) GetOrders() []Index_Order {
+	if x != nil {
+		return x.Orders
+	}
+	return nil
+}
+
 type Stream struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Readable          bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"`
@@ -1054,13 +1187,14 @@ type Stream struct {
 	BytesMax          *uint64                `protobuf:"varint,3,opt,name=bytes_max,json=bytesMax,proto3,oneof" json:"bytes_max,omitempty"`
 	Allow             *Allow                 `protobuf:"bytes,4,opt,name=allow,proto3" json:"allow,omitempty"`
 	EventSchema       *string                `protobuf:"bytes,5,opt,name=event_schema,json=eventSchema,proto3,oneof" json:"event_schema,omitempty"`
+	AgeMsMax          *uint64                `protobuf:"varint,6,opt,name=age_ms_max,json=ageMsMax,proto3,oneof" json:"age_ms_max,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1206,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[12]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1219,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{12}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Stream) GetReadable() bool {
@@ -1123,6 +1257,13 @@ func (x *Stream) GetEventSchema() string {
 	return ""
 }
 
+func (x *Stream) GetAgeMsMax() uint64 {
+	if x != nil && x.AgeMsMax != nil {
+		return *x.AgeMsMax
+	}
+	return 0
+}
+
 type Turn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1138,7 +1279,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1291,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1304,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Turn) GetRun() uint64 {
@@ -1252,7 +1393,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1405,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1418,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Start) GetHandler() isStart_Handler {
@@ -1418,7 +1559,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1571,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1584,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *User) GetId() []byte {
@@ -1479,7 +1620,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1632,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1645,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Batch) GetMigration() uint32 {
@@ -1546,7 +1687,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1699,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1712,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Sample) GetContainer() uint32 {
@@ -1614,7 +1755,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1767,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1780,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Step) GetRun() uint64 {
@@ -1750,7 +1891,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1903,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1916,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Converted) GetEntries() []*Entry {
@@ -1805,6 +1946,7 @@ type Operation struct {
 	//	*Operation_CancelTimer
 	//	*Operation_ListTimers
 	//	*Operation_Append
+	//	*Operation_Query
 	Operation     isOperation_Operation `protobuf_oneof:"operation"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1812,7 +1954,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1966,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1979,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Operation) GetContainer() uint32 {
@@ -1989,6 +2131,15 @@ func (x *Operation) GetAppend() []byte {
 	return nil
 }
 
+func (x *Operation) GetQuery() *Query {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_Query); ok {
+			return x.Query
+		}
+	}
+	return nil
+}
+
 type isOperation_Operation interface {
 	isOperation_Operation()
 }
@@ -2053,6 +2204,10 @@ type Operation_Append struct {
 	Append []byte `protobuf:"bytes,16,opt,name=append,proto3,oneof"`
 }
 
+type Operation_Query struct {
+	Query *Query `protobuf:"bytes,17,opt,name=query,proto3,oneof"`
+}
+
 func (*Operation_Lock) isOperation_Operation() {}
 
 func (*Operation_LockAll) isOperation_Operation() {}
@@ -2083,6 +2238,8 @@ func (*Operation_ListTimers) isOperation_Operation() {}
 
 func (*Operation_Append) isOperation_Operation() {}
 
+func (*Operation_Query) isOperation_Operation() {}
+
 type Lock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          [][]byte               `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -2092,7 +2249,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2261,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2274,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Lock) GetKeys() [][]byte {
@@ -2137,7 +2294,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2306,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2319,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -2190,7 +2347,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2359,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2372,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Scan) GetStart() []byte {
@@ -2239,6 +2396,240 @@ func (x *Scan) GetLimit() uint32 {
 	return 0
 }
 
+type Query struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Rows:
+	//
+	//	*Query_Keys
+	//	*Query_Index
+	Rows          isQuery_Rows `protobuf_oneof:"rows"`
+	Reverse       bool         `protobuf:"varint,3,opt,name=reverse,proto3" json:"reverse,omitempty"`
+	Limit         *uint32      `protobuf:"varint,4,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	Cursor        string       `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Query) Reset() {
+	*x = Query{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Query) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Query) ProtoMessage() {}
+
+func (x *Query) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Query.ProtoReflect.Descriptor instead.
+func (*Query) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Query) GetRows() isQuery_Rows {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *Query) GetKeys() *KeyRange {
+	if x != nil {
+		if x, ok := x.Rows.(*Query_Keys); ok {
+			return x.Keys
+		}
+	}
+	return nil
+}
+
+func (x *Query) GetIndex() *IndexRange {
+	if x != nil {
+		if x, ok := x.Rows.(*Query_Index); ok {
+			return x.Index
+		}
+	}
+	return nil
+}
+
+func (x *Query) GetReverse() bool {
+	if x != nil {
+		return x.Reverse
+	}
+	return false
+}
+
+func (x *Query) GetLimit() uint32 {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return 0
+}
+
+func (x *Query) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+type isQuery_Rows interface {
+	isQuery_Rows()
+}
+
+type Query_Keys struct {
+	Keys *KeyRange `protobuf:"bytes,1,opt,name=keys,proto3,oneof"`
+}
+
+type Query_Index struct {
+	Index *IndexRange `protobuf:"bytes,2,opt,name=index,proto3,oneof"`
+}
+
+func (*Query_Keys) isQuery_Rows() {}
+
+func (*Query_Index) isQuery_Rows() {}
+
+type KeyRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         []byte                 `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	End           []byte                 `protobuf:"bytes,2,opt,name=end,proto3,oneof" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyRange) Reset() {
+	*x = KeyRange{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyRange) ProtoMessage() {}
+
+func (x *KeyRange) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
+func (*KeyRange) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *KeyRange) GetStart() []byte {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *KeyRange) GetEnd() []byte {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+type IndexRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Equal         []string               `protobuf:"bytes,2,rep,name=equal,proto3" json:"equal,omitempty"`
+	Start         *string                `protobuf:"bytes,3,opt,name=start,proto3,oneof" json:"start,omitempty"`
+	End           *string                `protobuf:"bytes,4,opt,name=end,proto3,oneof" json:"end,omitempty"`
+	StartsWith    *string                `protobuf:"bytes,5,opt,name=starts_with,json=startsWith,proto3,oneof" json:"starts_with,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IndexRange) Reset() {
+	*x = IndexRange{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IndexRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IndexRange) ProtoMessage() {}
+
+func (x *IndexRange) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IndexRange.ProtoReflect.Descriptor instead.
+func (*IndexRange) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *IndexRange) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *IndexRange) GetEqual() []string {
+	if x != nil {
+		return x.Equal
+	}
+	return nil
+}
+
+func (x *IndexRange) GetStart() string {
+	if x != nil && x.Start != nil {
+		return *x.Start
+	}
+	return ""
+}
+
+func (x *IndexRange) GetEnd() string {
+	if x != nil && x.End != nil {
+		return *x.End
+	}
+	return ""
+}
+
+func (x *IndexRange) GetStartsWith() string {
+	if x != nil && x.StartsWith != nil {
+		return *x.StartsWith
+	}
+	return ""
+}
+
 type Wait struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	UntilMs       *uint64                `protobuf:"varint,1,opt,name=until_ms,json=untilMs,proto3,oneof" json:"until_ms,omitempty"`
@@ -2248,7 +2639,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2651,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2664,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Wait) GetUntilMs() uint64 {
@@ -2294,7 +2685,7 @@ type Spawn struct {
 
 func (x *Spawn) Reset() {
 	*x = Spawn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2697,7 @@ func (x *Spawn) String() string {
 func (*Spawn) ProtoMessage() {}
 
 func (x *Spawn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2710,7 @@ func (x *Spawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spawn.ProtoReflect.Descriptor instead.
 func (*Spawn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Spawn) GetWords() []string {
@@ -2355,7 +2746,7 @@ type SetTimer struct {
 
 func (x *SetTimer) Reset() {
 	*x = SetTimer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2758,7 @@ func (x *SetTimer) String() string {
 func (*SetTimer) ProtoMessage() {}
 
 func (x *SetTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2771,7 @@ func (x *SetTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTimer.ProtoReflect.Descriptor instead.
 func (*SetTimer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetTimer) GetName() string {
@@ -2421,7 +2812,7 @@ type ListTimers struct {
 
 func (x *ListTimers) Reset() {
 	*x = ListTimers{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2824,7 @@ func (x *ListTimers) String() string {
 func (*ListTimers) ProtoMessage() {}
 
 func (x *ListTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2837,7 @@ func (x *ListTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimers.ProtoReflect.Descriptor instead.
 func (*ListTimers) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListTimers) GetPrefix() string {
@@ -2474,7 +2865,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2877,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2890,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{28}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Timer) GetName() string {
@@ -2529,13 +2920,14 @@ type Result struct {
 	Count         *uint64                `protobuf:"varint,2,opt,name=count,proto3,oneof" json:"count,omitempty"`
 	Timers        []*Timer               `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"`
 	Earlier       []*Result              `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	Cursor        *string                `protobuf:"bytes,5,opt,name=cursor,proto3,oneof" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2939,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2952,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{29}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Result) GetEntries() []*Entry {
@@ -2589,6 +2981,13 @@ func (x *Result) GetEarlier() []*Result {
 		return x.Earlier
 	}
 	return nil
+}
+
+func (x *Result) GetCursor() string {
+	if x != nil && x.Cursor != nil {
+		return *x.Cursor
+	}
+	return ""
 }
 
 var File_smrcloud_v1_application_proto protoreflect.FileDescriptor
@@ -2672,13 +3071,16 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\tcontainer\x18\x01 \x01(\tR\tcontainer\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\bR\x04json\x12\x1f\n" +
 	"\vhas_reverse\x18\x03 \x01(\bR\n" +
-	"hasReverse\"\xff\x01\n" +
+	"hasReverse\"\xe0\x02\n" +
 	"\tContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.smrcloud.v1.Container.KindR\x04kind\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\bR\x04json\x12+\n" +
 	"\x06stream\x18\x04 \x01(\v2\x13.smrcloud.v1.StreamR\x06stream\x12\x1e\n" +
-	"\bhas_gaps\x18\x05 \x01(\bH\x00R\ahasGaps\x88\x01\x01\"?\n" +
+	"\bhas_gaps\x18\x05 \x01(\bH\x00R\ahasGaps\x88\x01\x01\x12,\n" +
+	"\aindexes\x18\x06 \x03(\v2\x12.smrcloud.v1.IndexR\aindexes\x12\"\n" +
+	"\n" +
+	"row_schema\x18\a \x01(\tH\x01R\trowSchema\x88\x01\x01\"?\n" +
 	"\x04Kind\x12\t\n" +
 	"\x05TABLE\x10\x00\x12\b\n" +
 	"\x04CELL\x10\x01\x12\v\n" +
@@ -2686,16 +3088,30 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05MUTEX\x10\x03\x12\n" +
 	"\n" +
 	"\x06STREAM\x10\x04B\v\n" +
-	"\t_has_gaps\"\xe6\x01\n" +
+	"\t_has_gapsB\r\n" +
+	"\v_row_schema\"\xa7\x01\n" +
+	"\x05Index\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06fields\x18\x02 \x03(\tR\x06fields\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\bR\x06unique\x120\n" +
+	"\x06orders\x18\x04 \x03(\x0e2\x18.smrcloud.v1.Index.OrderR\x06orders\"(\n" +
+	"\x05Order\x12\t\n" +
+	"\x05BYTES\x10\x00\x12\b\n" +
+	"\x04TIME\x10\x01\x12\n" +
+	"\n" +
+	"\x06NUMBER\x10\x02\"\x98\x02\n" +
 	"\x06Stream\x12\x1a\n" +
 	"\breadable\x18\x01 \x01(\bR\breadable\x12-\n" +
 	"\x12until_acknowledged\x18\x02 \x01(\bR\x11untilAcknowledged\x12 \n" +
 	"\tbytes_max\x18\x03 \x01(\x04H\x00R\bbytesMax\x88\x01\x01\x12(\n" +
 	"\x05allow\x18\x04 \x01(\v2\x12.smrcloud.v1.AllowR\x05allow\x12&\n" +
-	"\fevent_schema\x18\x05 \x01(\tH\x01R\veventSchema\x88\x01\x01B\f\n" +
+	"\fevent_schema\x18\x05 \x01(\tH\x01R\veventSchema\x88\x01\x01\x12!\n" +
+	"\n" +
+	"age_ms_max\x18\x06 \x01(\x04H\x02R\bageMsMax\x88\x01\x01B\f\n" +
 	"\n" +
 	"_bytes_maxB\x0f\n" +
-	"\r_event_schema\"\xa9\x01\n" +
+	"\r_event_schemaB\r\n" +
+	"\v_age_ms_max\"\xa9\x01\n" +
 	"\x04Turn\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12*\n" +
 	"\x05start\x18\x02 \x01(\v2\x12.smrcloud.v1.StartH\x00R\x05start\x12-\n" +
@@ -2745,7 +3161,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x03endB\x10\n" +
 	"\x0e_wants_earlier\"9\n" +
 	"\tConverted\x12,\n" +
-	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\x97\x05\n" +
+	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\xc3\x05\n" +
 	"\tOperation\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12'\n" +
 	"\x04lock\x18\x02 \x01(\v2\x11.smrcloud.v1.LockH\x00R\x04lock\x121\n" +
@@ -2764,7 +3180,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\fcancel_timer\x18\x0e \x01(\tH\x00R\vcancelTimer\x12:\n" +
 	"\vlist_timers\x18\x0f \x01(\v2\x17.smrcloud.v1.ListTimersH\x00R\n" +
 	"listTimers\x12\x18\n" +
-	"\x06append\x18\x10 \x01(\fH\x00R\x06appendB\v\n" +
+	"\x06append\x18\x10 \x01(\fH\x00R\x06append\x12*\n" +
+	"\x05query\x18\x11 \x01(\v2\x12.smrcloud.v1.QueryH\x00R\x05queryB\v\n" +
 	"\toperation\"\x1a\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\">\n" +
@@ -2777,7 +3194,30 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x03end\x18\x02 \x01(\fH\x00R\x03end\x88\x01\x01\x12\x19\n" +
 	"\x05limit\x18\x03 \x01(\rH\x01R\x05limit\x88\x01\x01B\x06\n" +
 	"\x04_endB\b\n" +
-	"\x06_limit\"3\n" +
+	"\x06_limit\"\xc4\x01\n" +
+	"\x05Query\x12+\n" +
+	"\x04keys\x18\x01 \x01(\v2\x15.smrcloud.v1.KeyRangeH\x00R\x04keys\x12/\n" +
+	"\x05index\x18\x02 \x01(\v2\x17.smrcloud.v1.IndexRangeH\x00R\x05index\x12\x18\n" +
+	"\areverse\x18\x03 \x01(\bR\areverse\x12\x19\n" +
+	"\x05limit\x18\x04 \x01(\rH\x01R\x05limit\x88\x01\x01\x12\x16\n" +
+	"\x06cursor\x18\x05 \x01(\tR\x06cursorB\x06\n" +
+	"\x04rowsB\b\n" +
+	"\x06_limit\"?\n" +
+	"\bKeyRange\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\fR\x05start\x12\x15\n" +
+	"\x03end\x18\x02 \x01(\fH\x00R\x03end\x88\x01\x01B\x06\n" +
+	"\x04_end\"\xb2\x01\n" +
+	"\n" +
+	"IndexRange\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x14\n" +
+	"\x05equal\x18\x02 \x03(\tR\x05equal\x12\x19\n" +
+	"\x05start\x18\x03 \x01(\tH\x00R\x05start\x88\x01\x01\x12\x15\n" +
+	"\x03end\x18\x04 \x01(\tH\x01R\x03end\x88\x01\x01\x12$\n" +
+	"\vstarts_with\x18\x05 \x01(\tH\x02R\n" +
+	"startsWith\x88\x01\x01B\b\n" +
+	"\x06_startB\x06\n" +
+	"\x04_endB\x0e\n" +
+	"\f_starts_with\"3\n" +
 	"\x04Wait\x12\x1e\n" +
 	"\buntil_ms\x18\x01 \x01(\x04H\x00R\auntilMs\x88\x01\x01B\v\n" +
 	"\t_until_ms\"i\n" +
@@ -2801,13 +3241,15 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05Timer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x15\n" +
 	"\x06due_ms\x18\x02 \x01(\x04R\x05dueMs\x12\x14\n" +
-	"\x05words\x18\x03 \x03(\tR\x05words\"\xb6\x01\n" +
+	"\x05words\x18\x03 \x03(\tR\x05words\"\xde\x01\n" +
 	"\x06Result\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12\x19\n" +
 	"\x05count\x18\x02 \x01(\x04H\x00R\x05count\x88\x01\x01\x12*\n" +
 	"\x06timers\x18\x03 \x03(\v2\x12.smrcloud.v1.TimerR\x06timers\x12-\n" +
-	"\aearlier\x18\x04 \x03(\v2\x13.smrcloud.v1.ResultR\aearlierB\b\n" +
-	"\x06_count2I\n" +
+	"\aearlier\x18\x04 \x03(\v2\x13.smrcloud.v1.ResultR\aearlier\x12\x1b\n" +
+	"\x06cursor\x18\x05 \x01(\tH\x01R\x06cursor\x88\x01\x01B\b\n" +
+	"\x06_countB\t\n" +
+	"\a_cursor2I\n" +
 	"\x04Host\x12A\n" +
 	"\x06Attach\x12\x1c.smrcloud.v1.FromApplication\x1a\x15.smrcloud.v1.FromHost(\x010\x01BF\n" +
 	"\x11io.smrcloud.protoP\x01Z/github.com/smrcloud/smrcloud/sdk/go/internal/pbb\x06proto3"
@@ -2824,94 +3266,104 @@ func file_smrcloud_v1_application_proto_rawDescGZIP() []byte {
 	return file_smrcloud_v1_application_proto_rawDescData
 }
 
-var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_smrcloud_v1_application_proto_goTypes = []any{
 	(Allow_Kind)(0),         // 0: smrcloud.v1.Allow.Kind
 	(Container_Kind)(0),     // 1: smrcloud.v1.Container.Kind
-	(*FromApplication)(nil), // 2: smrcloud.v1.FromApplication
-	(*FromHost)(nil),        // 3: smrcloud.v1.FromHost
-	(*Nothing)(nil),         // 4: smrcloud.v1.Nothing
-	(*Memory)(nil),          // 5: smrcloud.v1.Memory
-	(*Declaration)(nil),     // 6: smrcloud.v1.Declaration
-	(*Command)(nil),         // 7: smrcloud.v1.Command
-	(*Allow)(nil),           // 8: smrcloud.v1.Allow
-	(*Parameter)(nil),       // 9: smrcloud.v1.Parameter
-	(*Migration)(nil),       // 10: smrcloud.v1.Migration
-	(*Rename)(nil),          // 11: smrcloud.v1.Rename
-	(*Convert)(nil),         // 12: smrcloud.v1.Convert
-	(*Container)(nil),       // 13: smrcloud.v1.Container
-	(*Stream)(nil),          // 14: smrcloud.v1.Stream
-	(*Turn)(nil),            // 15: smrcloud.v1.Turn
-	(*Start)(nil),           // 16: smrcloud.v1.Start
-	(*User)(nil),            // 17: smrcloud.v1.User
-	(*Batch)(nil),           // 18: smrcloud.v1.Batch
-	(*Sample)(nil),          // 19: smrcloud.v1.Sample
-	(*Step)(nil),            // 20: smrcloud.v1.Step
-	(*Converted)(nil),       // 21: smrcloud.v1.Converted
-	(*Operation)(nil),       // 22: smrcloud.v1.Operation
-	(*Lock)(nil),            // 23: smrcloud.v1.Lock
-	(*Entry)(nil),           // 24: smrcloud.v1.Entry
-	(*Scan)(nil),            // 25: smrcloud.v1.Scan
-	(*Wait)(nil),            // 26: smrcloud.v1.Wait
-	(*Spawn)(nil),           // 27: smrcloud.v1.Spawn
-	(*SetTimer)(nil),        // 28: smrcloud.v1.SetTimer
-	(*ListTimers)(nil),      // 29: smrcloud.v1.ListTimers
-	(*Timer)(nil),           // 30: smrcloud.v1.Timer
-	(*Result)(nil),          // 31: smrcloud.v1.Result
-	nil,                     // 32: smrcloud.v1.Declaration.SchemasEntry
+	(Index_Order)(0),        // 2: smrcloud.v1.Index.Order
+	(*FromApplication)(nil), // 3: smrcloud.v1.FromApplication
+	(*FromHost)(nil),        // 4: smrcloud.v1.FromHost
+	(*Nothing)(nil),         // 5: smrcloud.v1.Nothing
+	(*Memory)(nil),          // 6: smrcloud.v1.Memory
+	(*Declaration)(nil),     // 7: smrcloud.v1.Declaration
+	(*Command)(nil),         // 8: smrcloud.v1.Command
+	(*Allow)(nil),           // 9: smrcloud.v1.Allow
+	(*Parameter)(nil),       // 10: smrcloud.v1.Parameter
+	(*Migration)(nil),       // 11: smrcloud.v1.Migration
+	(*Rename)(nil),          // 12: smrcloud.v1.Rename
+	(*Convert)(nil),         // 13: smrcloud.v1.Convert
+	(*Container)(nil),       // 14: smrcloud.v1.Container
+	(*Index)(nil),           // 15: smrcloud.v1.Index
+	(*Stream)(nil),          // 16: smrcloud.v1.Stream
+	(*Turn)(nil),            // 17: smrcloud.v1.Turn
+	(*Start)(nil),           // 18: smrcloud.v1.Start
+	(*User)(nil),            // 19: smrcloud.v1.User
+	(*Batch)(nil),           // 20: smrcloud.v1.Batch
+	(*Sample)(nil),          // 21: smrcloud.v1.Sample
+	(*Step)(nil),            // 22: smrcloud.v1.Step
+	(*Converted)(nil),       // 23: smrcloud.v1.Converted
+	(*Operation)(nil),       // 24: smrcloud.v1.Operation
+	(*Lock)(nil),            // 25: smrcloud.v1.Lock
+	(*Entry)(nil),           // 26: smrcloud.v1.Entry
+	(*Scan)(nil),            // 27: smrcloud.v1.Scan
+	(*Query)(nil),           // 28: smrcloud.v1.Query
+	(*KeyRange)(nil),        // 29: smrcloud.v1.KeyRange
+	(*IndexRange)(nil),      // 30: smrcloud.v1.IndexRange
+	(*Wait)(nil),            // 31: smrcloud.v1.Wait
+	(*Spawn)(nil),           // 32: smrcloud.v1.Spawn
+	(*SetTimer)(nil),        // 33: smrcloud.v1.SetTimer
+	(*ListTimers)(nil),      // 34: smrcloud.v1.ListTimers
+	(*Timer)(nil),           // 35: smrcloud.v1.Timer
+	(*Result)(nil),          // 36: smrcloud.v1.Result
+	nil,                     // 37: smrcloud.v1.Declaration.SchemasEntry
 }
 var file_smrcloud_v1_application_proto_depIdxs = []int32{
-	6,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
-	20, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
-	5,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	20, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
-	15, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
-	4,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
-	4,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
-	7,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
-	13, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	32, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
-	10, // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
-	9,  // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
-	8,  // 12: smrcloud.v1.Command.allow:type_name -> smrcloud.v1.Allow
+	7,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
+	22, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
+	6,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
+	22, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	17, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	5,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
+	5,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
+	8,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
+	14, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
+	37, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
+	11, // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
+	10, // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
+	9,  // 12: smrcloud.v1.Command.allow:type_name -> smrcloud.v1.Allow
 	0,  // 13: smrcloud.v1.Allow.kind:type_name -> smrcloud.v1.Allow.Kind
-	11, // 14: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
-	12, // 15: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
+	12, // 14: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
+	13, // 15: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
 	1,  // 16: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	14, // 17: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
-	8,  // 18: smrcloud.v1.Stream.allow:type_name -> smrcloud.v1.Allow
-	16, // 19: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	31, // 20: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	4,  // 21: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	18, // 22: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
-	19, // 23: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
-	17, // 24: smrcloud.v1.Start.user:type_name -> smrcloud.v1.User
-	24, // 25: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
-	24, // 26: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
-	22, // 27: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	21, // 28: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
-	24, // 29: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
-	23, // 30: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	4,  // 31: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	4,  // 32: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	24, // 33: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	25, // 34: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	26, // 35: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	27, // 36: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	25, // 37: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
-	28, // 38: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
-	29, // 39: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
-	24, // 40: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	30, // 41: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
-	31, // 42: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
-	2,  // 43: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	3,  // 44: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	44, // [44:45] is the sub-list for method output_type
-	43, // [43:44] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	16, // 17: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
+	15, // 18: smrcloud.v1.Container.indexes:type_name -> smrcloud.v1.Index
+	2,  // 19: smrcloud.v1.Index.orders:type_name -> smrcloud.v1.Index.Order
+	9,  // 20: smrcloud.v1.Stream.allow:type_name -> smrcloud.v1.Allow
+	18, // 21: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	36, // 22: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	5,  // 23: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	20, // 24: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
+	21, // 25: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
+	19, // 26: smrcloud.v1.Start.user:type_name -> smrcloud.v1.User
+	26, // 27: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
+	26, // 28: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
+	24, // 29: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	23, // 30: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
+	26, // 31: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
+	25, // 32: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	5,  // 33: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	5,  // 34: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	26, // 35: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	27, // 36: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	31, // 37: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	32, // 38: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	27, // 39: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
+	33, // 40: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
+	34, // 41: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
+	28, // 42: smrcloud.v1.Operation.query:type_name -> smrcloud.v1.Query
+	29, // 43: smrcloud.v1.Query.keys:type_name -> smrcloud.v1.KeyRange
+	30, // 44: smrcloud.v1.Query.index:type_name -> smrcloud.v1.IndexRange
+	26, // 45: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	35, // 46: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
+	36, // 47: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
+	3,  // 48: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	4,  // 49: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	49, // [49:50] is the sub-list for method output_type
+	48, // [48:49] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -2934,25 +3386,25 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Migration_Convert)(nil),
 	}
 	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[12].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{
 		(*Turn_Start)(nil),
 		(*Turn_Result)(nil),
 		(*Turn_Abort)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{
 		(*Start_Command)(nil),
 		(*Start_Raw)(nil),
 		(*Start_Batch)(nil),
 		(*Start_Sample)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[18].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[19].OneofWrappers = []any{
 		(*Step_Reply)(nil),
 		(*Step_Failure)(nil),
 		(*Step_Result)(nil),
 		(*Step_Converted)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[21].OneofWrappers = []any{
 		(*Operation_Lock)(nil),
 		(*Operation_LockAll)(nil),
 		(*Operation_Unlock)(nil),
@@ -2968,20 +3420,27 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Operation_CancelTimer)(nil),
 		(*Operation_ListTimers)(nil),
 		(*Operation_Append)(nil),
+		(*Operation_Query)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[22].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[23].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[24].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{
+		(*Query_Keys)(nil),
+		(*Query_Index)(nil),
+	}
+	file_smrcloud_v1_application_proto_msgTypes[26].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[27].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[28].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[29].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[31].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_smrcloud_v1_application_proto_rawDesc), len(file_smrcloud_v1_application_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   31,
+			NumEnums:      3,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -16,6 +16,8 @@ func main() {
 		app = newAtomic()
 	} else if slices.Contains(os.Args[1:], "sequence") {
 		app = newSequence()
+	} else if slices.Contains(os.Args[1:], "indexes") {
+		app = newIndexes()
 	} else if slices.Contains(os.Args[1:], "typed") {
 		app = newTyped()
 	} else if slices.Contains(os.Args[1:], "users") {

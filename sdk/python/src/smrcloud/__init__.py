@@ -5,7 +5,9 @@ from ._application import Application
 from ._containers import Cell, Counter, Mutex, Sequence, Stream, Table
 from ._context import Context, Timer
 from ._errors import InvalidProof, LossyWrite, OutOfRange, Refusal
+from ._indexes import Index
 from ._locks import Entry, Guard
+from ._pages import Page, Row
 from ._proof import verify
 from ._users import Allow, User
 
@@ -17,11 +19,14 @@ __all__ = [
     "Counter",
     "Entry",
     "Guard",
+    "Index",
     "InvalidProof",
     "LossyWrite",
     "Mutex",
     "OutOfRange",
+    "Page",
     "Refusal",
+    "Row",
     "Sequence",
     "Stream",
     "Table",

@@ -4,9 +4,10 @@ import inspect
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from ._codec import BYTES, Codec, checked, json_codec, without_none
+from ._codec import BYTES, Codec, checked, json_codec, milliseconds, without_none
 from ._commands import Command, declare_types
 from ._containers import Cell, Counter, Mutex, Sequence, Stream, Table
 from ._context import Context
@@ -58,13 +59,15 @@ class Application:
         codec = without_none(
             self._codec(f"table `{name}`", value_type, self._rules, exact_numbers=exact_numbers)
         )
-        index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE, json=True))
+        declared = pb.Container(name=name, kind=pb.Container.TABLE, json=True, row_schema=codec.row_schema())
+        index = self._declare(declared)
         self._handlers.codecs[index] = codec
-        return Table(index, codec)
+        return Table(index, codec, value_type, self._editable)
 
     def bytes_table(self, name: str) -> Table[bytes]:
         """A table whose values are stored as they are."""
-        return Table(self._declare(pb.Container(name=name, kind=pb.Container.TABLE)), BYTES)
+        index = self._declare(pb.Container(name=name, kind=pb.Container.TABLE))
+        return Table(index, BYTES, None, self._editable)
 
     @overload
     def cell(self, name: str, first: T, *, exact_numbers: bool = False) -> Cell[T]: ...
@@ -90,6 +93,7 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        age_max: timedelta | None = None,
         allow: Allow | None = None,
     ) -> Stream[T]: ...
     @overload
@@ -101,6 +105,7 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        age_max: timedelta | None = None,
         allow: Allow | None = None,
         exact_numbers: bool = False,
     ) -> Stream[Any]: ...
@@ -112,12 +117,13 @@ class Application:
         readable: bool = False,
         until_acknowledged: bool = False,
         bytes_max: int | None = None,
+        age_max: timedelta | None = None,
         allow: Allow | None = None,
         exact_numbers: bool = False,
     ) -> Stream[Any]:
         """Events of an atomic application, with values as in `table`. Clients get them only if `readable`.
 
-        Beyond `bytes_max`, which is 16 MiB by default, the oldest events are dropped. With
+        Beyond `bytes_max`, which is 16 MiB by default, or `age_max`, the oldest events are dropped. With
         `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
         `allow` is as for `command`, and makes the stream readable.
         """
@@ -129,6 +135,7 @@ class Application:
             readable=readable,
             until_acknowledged=until_acknowledged,
             bytes_max=bytes_max,
+            age_ms_max=None if age_max is None else milliseconds(age_max),
             allow=declare_allow(allow, place),
         )
         container = pb.Container(name=name, kind=pb.Container.STREAM, json=True, stream=options)
@@ -292,6 +299,10 @@ class Application:
         self._declaration.containers.append(container)
         return len(self._declaration.containers) - 1
 
+    def _editable(self) -> pb.Declaration:
+        self._check_not_started()
+        return self._declaration
+
     def _check_not_started(self) -> None:
         if self._has_started:
             raise RuntimeError(f"application {self._declaration.name} has started; `run` must come last")
@@ -299,6 +310,8 @@ class Application:
 
 def _lowest_version(declaration: pb.Declaration) -> int:
     """A host that would ignore a part of the declaration refuses this version."""
+    if any(each.indexes or each.stream.HasField("age_ms_max") for each in declaration.containers):
+        return 5
     streams = [each.stream for each in declaration.containers if each.kind == pb.Container.STREAM]
     parts: list[pb.Command | pb.Stream] = [*declaration.commands, *streams]
     if any(each.HasField("allow") for each in parts):

@@ -22,6 +22,7 @@ class Codec(Generic[T]):
     decode: Callable[[bytes], T]
     # Only a type can lack fields.
     without_unknown_fields: Callable[[bytes], bytes] | None = None
+    row_schema: Callable[[], str | None] = lambda: None
 
     def encode_again(self, data: bytes) -> bytes:
         """For a rehearsal. Raises if a command could not read the value."""

@@ -1,7 +1,8 @@
 """State that the host keeps. Each method issues the same operations as in the other SDKs."""
 
 import operator
-from collections.abc import Iterable, Iterator
+from collections import abc
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Generic, TypeVar
 
@@ -9,7 +10,9 @@ from ._codec import Codec
 from ._context import Context
 from ._errors import OutOfRange
 from ._generated import application_pb2 as pb
+from ._indexes import Index, find_fields
 from ._locks import Entry, Guard
+from ._pages import Page, Pager
 
 T = TypeVar("T")
 
@@ -25,9 +28,30 @@ class Table(Generic[T]):
     unless the application is atomic.
     """
 
-    def __init__(self, index: int, codec: Codec[T]) -> None:
+    def __init__(
+        self, index: int, codec: Codec[T], value_type: object, editable: Callable[[], pb.Declaration]
+    ) -> None:
         self._index = index
         self._codec = codec
+        self._value_type = value_type
+        self._editable = editable
+        self._pager = Pager(index, codec)
+
+    def index(self, name: str, fields: abc.Sequence[str], *, unique: bool = False) -> Index[T]:
+        """Declares an index over fields such as `["name", "address.city"]`, in an atomic application.
+
+        A row in which one of them is missing or None is not in the index. With `unique`, a command is refused
+        if two rows agree in all these fields at its end.
+        """
+        table = self._editable().containers[self._index]
+        found = find_fields(fields, self._value_type, f"index `{name}` of `{table.name}`")
+        table.indexes.add(
+            name=name,
+            fields=[field.pointer for field in found],
+            unique=unique,
+            orders=[field.order for field in found],
+        )
+        return Index(name, len(table.indexes) - 1, found, self._pager)
 
     def get(self, ctx: Context, key: str) -> T | None:
         """A copy of the value, or None. To update it in an application that is not atomic, use `lock`."""
@@ -62,14 +86,28 @@ class Table(Generic[T]):
         With `prefix`, only the keys that begin with it. With `backwards`, the last key comes first, and
         `limit` counts from there.
         """
-        ends = [] if end is None else [end.encode()]
-        if prefix:
-            ends.append(prefix.encode() + _ABOVE_UTF8)
-        scan = pb.Scan(start=max(start.encode(), prefix.encode()), end=min(ends, default=None), limit=limit)
+        first, behind = _bounds(start=start, end=end, prefix=prefix)
+        scan = pb.Scan(start=first, end=behind, limit=limit)
         operation = pb.Operation(container=self._index)
         (operation.scan_back if backwards else operation.scan).CopyFrom(scan)
         result = ctx._run.ask(operation)
         return [(entry.key.decode(), self._codec.decode(entry.value)) for entry in result.entries]
+
+    def page(
+        self,
+        ctx: Context,
+        start: str = "",
+        end: str | None = None,
+        limit: int | None = None,
+        *,
+        prefix: str = "",
+        backwards: bool = False,
+        cursor: str | None = None,
+    ) -> Page[T]:
+        """As `scan`, in pages of `limit` rows. `cursor` is that of the previous page, as for an `Index`."""
+        first, behind = _bounds(start=start, end=end, prefix=prefix)
+        query = pb.Query(keys=pb.KeyRange(start=first, end=behind), reverse=backwards, cursor=cursor)
+        return self._pager.read(ctx, query, limit)
 
     @contextmanager
     def lock(self, ctx: Context, key: str) -> Iterator[Entry[T, None]]:
@@ -196,6 +234,13 @@ class Mutex:
             yield Guard(ctx._run, self._index, _ONLY_KEY)
         finally:
             ctx._run.unlock(self._index)
+
+
+def _bounds(*, start: str, end: str | None, prefix: str) -> tuple[bytes, bytes | None]:
+    ends = [] if end is None else [end.encode()]
+    if prefix:
+        ends.append(prefix.encode() + _ABOVE_UTF8)
+    return max(start.encode(), prefix.encode()), min(ends, default=None)
 
 
 def _encode_keys(keys: Iterable[str], method: str) -> list[bytes]:

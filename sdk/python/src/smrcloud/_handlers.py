@@ -79,8 +79,12 @@ class Handlers:
 
     def _read_sample(self, sample: pb.Sample) -> pb.Step:
         codec = self.codecs.get(sample.container, BYTES)
+        if not sample.encodes_again:
+            for entry in sample.entries:
+                codec.decode(entry.value)
+            return _reply(None)
         entries = [pb.Entry(value=codec.encode_again(entry.value)) for entry in sample.entries]
-        return pb.Step(converted=pb.Converted(entries=entries)) if sample.encodes_again else _reply(None)
+        return pb.Step(converted=pb.Converted(entries=entries))
 
     def _check_words(self, words: Sequence[object]) -> None:
         if has_objects(words):

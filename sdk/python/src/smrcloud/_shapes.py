@@ -19,22 +19,26 @@ class Shape:
     """All that a type allows at one place of a value. A union has several schemas there."""
 
     def __init__(self, schemas: list[Schema], shapes: "_Shapes") -> None:
-        self._schemas = schemas
+        self.schemas = schemas
         self._shapes = shapes
 
     @staticmethod
     def of(schema: Schema) -> "Shape":
         return _Shapes().of([schema])
 
+    def of_parts(self, schemas: Iterable[Schema]) -> "Shape":
+        """Of other places in the same type."""
+        return self._shapes.of(schemas)
+
     @cached_property
     def records(self) -> list["Record"]:
-        return [Record(each, self._shapes) for each in self._schemas if each["type"] in _RECORDS]
+        return [Record(each, self._shapes) for each in self.schemas if each["type"] in _RECORDS]
 
     @cached_property
     def item(self) -> "Shape":
         """Of any item of a list, tuple or set."""
         found = []
-        for schema in self._schemas:
+        for schema in self.schemas:
             items = schema.get("fields" if schema["type"] == "named-tuple" else "items_schema")
             items = items or schema.get("arguments_schema", [])
             found += items if isinstance(items, list) else [items]
@@ -43,7 +47,7 @@ class Shape:
     @cached_property
     def member(self) -> "Shape":
         """Of a value of a dictionary."""
-        return self._shapes.of(each["values_schema"] for each in self._schemas if "values_schema" in each)
+        return self._shapes.of(each["values_schema"] for each in self.schemas if "values_schema" in each)
 
     @cached_property
     def has_records(self) -> bool:
@@ -54,7 +58,7 @@ class Shape:
         return any(shape.records for shape in reached)
 
     def declares(self, *kinds: str) -> bool:
-        return any(each["type"] in kinds for each in self._schemas)
+        return any(each["type"] in kinds for each in self.schemas)
 
     def record_of(self, value: object) -> "Record | None":
         for record in self.records:
@@ -74,7 +78,7 @@ class Shape:
 
     def admits(self, value: object) -> bool:
         """False for another value than the literals that distinguish the members of a union."""
-        return any(each["type"] != "literal" or value in each["expected"] for each in self._schemas)
+        return any(each["type"] != "literal" or value in each["expected"] for each in self.schemas)
 
 
 class Record:
@@ -82,6 +86,7 @@ class Record:
 
     def __init__(self, schema: Schema, shapes: "_Shapes") -> None:
         self.kind: Any = schema.get("cls")
+        self.config: Schema = schema.get("config", {})
         self._is_dict = schema["type"] == "typed-dict"
         while "schema" in schema:
             schema = schema["schema"]
@@ -114,12 +119,19 @@ class Record:
 @dataclass(frozen=True)
 class Field:
     name: str
+    # Under which it is written.
+    key: str
+    schema: Schema
     shape: Shape
     # Its places in JSON, by aliases and by name.
     paths: list[list[Any]]
     is_required: bool
     default: object
     excludes: Callable[[Any], bool]
+
+    @property
+    def is_stored(self) -> bool:
+        return not self.excludes(MISSING)
 
     def of(self, value: object) -> Any:
         if isinstance(value, dict):
@@ -196,10 +208,13 @@ def _field(name: str, schema: Schema, shapes: _Shapes) -> Field:
     read = [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
     is_excluded = bool(schema.get("serialization_exclude") or schema.get("init_only"))
     condition = schema.get("serialization_exclude_if")
+    key = schema.get("serialization_alias") or name
     return Field(
         name,
+        key,
+        schema["schema"],
         shapes.of([schema["schema"]]),
-        [*read, [schema.get("serialization_alias") or name], [name]],
+        [*read, [key], [name]],
         schema.get("required", schema["schema"]["type"] != "default"),
         schema["schema"].get("default", MISSING),
         lambda value: is_excluded or bool(condition and value is not MISSING and condition(value)),

@@ -23,7 +23,7 @@ class StoredType:
         self._write = naming_the_field(write_exactly, kind.place, rules)
 
     def codec(self) -> Codec[Any]:
-        return Codec(self._encode, self._decode, self._encode_again)
+        return Codec(self._encode, self._decode, self._encode_again, self._type.row_schema)
 
     def _encode(self, value: object) -> bytes:
         direct = self._type.direct

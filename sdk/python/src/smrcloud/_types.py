@@ -16,7 +16,7 @@ from typing import Any
 import typing_extensions as typing
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, JsonSchemaValue
-from pydantic_core import core_schema
+from pydantic_core import SchemaSerializer, core_schema
 
 from ._agreed import branch
 from ._codec import float_holds, write_exactly
@@ -89,6 +89,12 @@ class JsonType:
         valid = self.adapter.validator.validate_python(value)
         return (self.direct and self.direct.write(valid)) or write_exactly(_plain(self.adapter, valid))
 
+    def row_schema(self) -> str | None:
+        """For `smrcloud import`, which also works without it. Hooks of the type may raise anything."""
+        with suppress(Exception):
+            return json.dumps(_Schemas().generate(self.adapter.core_schema), allow_nan=False)
+        return None
+
     def stored_form(self, value: object) -> Any:
         return _plain(self.adapter, value, round_trip=True)
 
@@ -113,6 +119,16 @@ def may_have_long_number(data: bytes) -> bool:
 def plain(value: object) -> Any:
     """The value as lists, dictionaries with sorted keys, text, numbers, booleans and None."""
     return _plain(_ANY, value)
+
+
+def plain_by(serializer: SchemaSerializer, value: object) -> Any:
+    """As `JsonType.stored_form`, for a part of a type."""
+    options: dict[str, Any] = {"round_trip": True, "warnings": False}
+    return _merge(serializer.to_python(value, mode="json", **options), serializer.to_python(value, **options))
+
+
+def written_schema(schema: core_schema.CoreSchema) -> JsonSchemaValue:
+    return _Schemas().generate(schema, "serialization")
 
 
 def key_text(key: object) -> str:

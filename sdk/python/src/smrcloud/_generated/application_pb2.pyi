@@ -152,7 +152,7 @@ class Convert(_message.Message):
     def __init__(self, container: _Optional[str] = ..., json: _Optional[bool] = ..., has_reverse: _Optional[bool] = ...) -> None: ...
 
 class Container(_message.Message):
-    __slots__ = ("name", "kind", "json", "stream", "has_gaps")
+    __slots__ = ("name", "kind", "json", "stream", "has_gaps", "indexes", "row_schema")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         TABLE: _ClassVar[Container.Kind]
@@ -170,26 +170,52 @@ class Container(_message.Message):
     JSON_FIELD_NUMBER: _ClassVar[int]
     STREAM_FIELD_NUMBER: _ClassVar[int]
     HAS_GAPS_FIELD_NUMBER: _ClassVar[int]
+    INDEXES_FIELD_NUMBER: _ClassVar[int]
+    ROW_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     name: str
     kind: Container.Kind
     json: bool
     stream: Stream
     has_gaps: bool
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ..., has_gaps: _Optional[bool] = ...) -> None: ...
+    indexes: _containers.RepeatedCompositeFieldContainer[Index]
+    row_schema: str
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ..., has_gaps: _Optional[bool] = ..., indexes: _Optional[_Iterable[_Union[Index, _Mapping]]] = ..., row_schema: _Optional[str] = ...) -> None: ...
+
+class Index(_message.Message):
+    __slots__ = ("name", "fields", "unique", "orders")
+    class Order(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        BYTES: _ClassVar[Index.Order]
+        TIME: _ClassVar[Index.Order]
+        NUMBER: _ClassVar[Index.Order]
+    BYTES: Index.Order
+    TIME: Index.Order
+    NUMBER: Index.Order
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    UNIQUE_FIELD_NUMBER: _ClassVar[int]
+    ORDERS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    fields: _containers.RepeatedScalarFieldContainer[str]
+    unique: bool
+    orders: _containers.RepeatedScalarFieldContainer[Index.Order]
+    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., unique: _Optional[bool] = ..., orders: _Optional[_Iterable[_Union[Index.Order, str]]] = ...) -> None: ...
 
 class Stream(_message.Message):
-    __slots__ = ("readable", "until_acknowledged", "bytes_max", "allow", "event_schema")
+    __slots__ = ("readable", "until_acknowledged", "bytes_max", "allow", "event_schema", "age_ms_max")
     READABLE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     ALLOW_FIELD_NUMBER: _ClassVar[int]
     EVENT_SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    AGE_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     readable: bool
     until_acknowledged: bool
     bytes_max: int
     allow: Allow
     event_schema: str
-    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ..., event_schema: _Optional[str] = ...) -> None: ...
+    age_ms_max: int
+    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ..., event_schema: _Optional[str] = ..., age_ms_max: _Optional[int] = ...) -> None: ...
 
 class Turn(_message.Message):
     __slots__ = ("run", "start", "result", "abort")
@@ -290,7 +316,7 @@ class Converted(_message.Message):
     def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ...) -> None: ...
 
 class Operation(_message.Message):
-    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn", "scan_back", "set_timer", "cancel_timer", "list_timers", "append")
+    __slots__ = ("container", "lock", "lock_all", "unlock", "read", "write", "scan", "count", "wait", "notify", "spawn", "scan_back", "set_timer", "cancel_timer", "list_timers", "append", "query")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     LOCK_ALL_FIELD_NUMBER: _ClassVar[int]
@@ -307,6 +333,7 @@ class Operation(_message.Message):
     CANCEL_TIMER_FIELD_NUMBER: _ClassVar[int]
     LIST_TIMERS_FIELD_NUMBER: _ClassVar[int]
     APPEND_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
     container: int
     lock: Lock
     lock_all: Nothing
@@ -323,7 +350,8 @@ class Operation(_message.Message):
     cancel_timer: str
     list_timers: ListTimers
     append: bytes
-    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ..., scan_back: _Optional[_Union[Scan, _Mapping]] = ..., set_timer: _Optional[_Union[SetTimer, _Mapping]] = ..., cancel_timer: _Optional[str] = ..., list_timers: _Optional[_Union[ListTimers, _Mapping]] = ..., append: _Optional[bytes] = ...) -> None: ...
+    query: Query
+    def __init__(self, container: _Optional[int] = ..., lock: _Optional[_Union[Lock, _Mapping]] = ..., lock_all: _Optional[_Union[Nothing, _Mapping]] = ..., unlock: _Optional[_Union[Nothing, _Mapping]] = ..., read: _Optional[bytes] = ..., write: _Optional[_Union[Entry, _Mapping]] = ..., scan: _Optional[_Union[Scan, _Mapping]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., notify: _Optional[bytes] = ..., spawn: _Optional[_Union[Spawn, _Mapping]] = ..., scan_back: _Optional[_Union[Scan, _Mapping]] = ..., set_timer: _Optional[_Union[SetTimer, _Mapping]] = ..., cancel_timer: _Optional[str] = ..., list_timers: _Optional[_Union[ListTimers, _Mapping]] = ..., append: _Optional[bytes] = ..., query: _Optional[_Union[Query, _Mapping]] = ...) -> None: ...
 
 class Lock(_message.Message):
     __slots__ = ("keys",)
@@ -348,6 +376,42 @@ class Scan(_message.Message):
     end: bytes
     limit: int
     def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class Query(_message.Message):
+    __slots__ = ("keys", "index", "reverse", "limit", "cursor")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    REVERSE_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    keys: KeyRange
+    index: IndexRange
+    reverse: bool
+    limit: int
+    cursor: str
+    def __init__(self, keys: _Optional[_Union[KeyRange, _Mapping]] = ..., index: _Optional[_Union[IndexRange, _Mapping]] = ..., reverse: _Optional[bool] = ..., limit: _Optional[int] = ..., cursor: _Optional[str] = ...) -> None: ...
+
+class KeyRange(_message.Message):
+    __slots__ = ("start", "end")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    start: bytes
+    end: bytes
+    def __init__(self, start: _Optional[bytes] = ..., end: _Optional[bytes] = ...) -> None: ...
+
+class IndexRange(_message.Message):
+    __slots__ = ("index", "equal", "start", "end", "starts_with")
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    STARTS_WITH_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    equal: _containers.RepeatedScalarFieldContainer[str]
+    start: str
+    end: str
+    starts_with: str
+    def __init__(self, index: _Optional[int] = ..., equal: _Optional[_Iterable[str]] = ..., start: _Optional[str] = ..., end: _Optional[str] = ..., starts_with: _Optional[str] = ...) -> None: ...
 
 class Wait(_message.Message):
     __slots__ = ("until_ms",)
@@ -396,13 +460,15 @@ class Timer(_message.Message):
     def __init__(self, name: _Optional[str] = ..., due_ms: _Optional[int] = ..., words: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Result(_message.Message):
-    __slots__ = ("entries", "count", "timers", "earlier")
+    __slots__ = ("entries", "count", "timers", "earlier", "cursor")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     TIMERS_FIELD_NUMBER: _ClassVar[int]
     EARLIER_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[Entry]
     count: int
     timers: _containers.RepeatedCompositeFieldContainer[Timer]
     earlier: _containers.RepeatedCompositeFieldContainer[Result]
-    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ..., timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., earlier: _Optional[_Iterable[_Union[Result, _Mapping]]] = ...) -> None: ...
+    cursor: str
+    def __init__(self, entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., count: _Optional[int] = ..., timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., earlier: _Optional[_Iterable[_Union[Result, _Mapping]]] = ..., cursor: _Optional[str] = ...) -> None: ...

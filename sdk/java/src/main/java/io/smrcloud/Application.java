@@ -56,7 +56,7 @@ public final class Application {
 
   /** Declares a table whose values are stored unchanged. */
   public Table<byte[]> bytesTable(String name) {
-    return new Table<>(containers.declare(name, Kind.TABLE), Codec.BYTES);
+    return new Table<>(containers, containers.declare(name, Kind.TABLE), Codec.BYTES);
   }
 
   /** Declares one value that is stored as JSON. It is {@code first} until a command sets it. */

@@ -4,6 +4,7 @@ import io.smrcloud.proto.Container.Kind;
 import io.smrcloud.proto.Converted;
 import io.smrcloud.proto.Sample;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import tools.jackson.core.JacksonException;
 
@@ -16,9 +17,23 @@ final class Containers {
     this.app = app;
   }
 
-  <V> Table<V> table(String name, Codec<V> json) {
-    return new Table<>(
-        declare(name, Kind.TABLE, json), new CheckedCodec<>(name, new NotNullCodec<>(json)));
+  <V> Table<V> table(String name, JsonCodec<V> json) {
+    int container = declare(name, Kind.TABLE, json);
+    Schemas.standalone(json.type())
+        .ifPresent(app.editable().getContainersBuilder(container)::setRowSchema);
+    return new Table<>(this, container, new CheckedCodec<>(name, new NotNullCodec<>(json)));
+  }
+
+  <V> Index<V> index(
+      Table<V> table, int container, io.smrcloud.proto.Index.Builder index, String[] paths) {
+    var declared = app.editable().getContainersBuilder(container);
+    String place = "index `" + index.getName() + "` of `" + declared.getName() + "`";
+    if (!(codecs.get(container) instanceof JsonCodec<?> row)) {
+      throw new IllegalArgumentException(place + ": a table of bytes has no fields");
+    }
+    var fields = Arrays.stream(paths).map(path -> new IndexedField(row, path, place)).toList();
+    fields.forEach(field -> index.addFields(field.pointer()).addOrders(field.order()));
+    return new Index<>(table, declared.addIndexes(index).getIndexesCount() - 1, place, fields);
   }
 
   <V> Cell<V> cell(String name, Codec<V> json, V first) {

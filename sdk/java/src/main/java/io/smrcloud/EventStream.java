@@ -1,5 +1,6 @@
 package io.smrcloud;
 
+import java.time.Duration;
 import tools.jackson.databind.JavaType;
 
 /** A sequence of events. Commands append to it, and clients subscribe to it or consume it. */
@@ -48,6 +49,12 @@ public final class EventStream<V> {
       throw new IllegalArgumentException("the limit of " + bytes + " bytes is negative");
     }
     options().setBytesMax(bytes);
+    return this;
+  }
+
+  /** Drops older events, unless they wait for an acknowledgement. At least one second. */
+  public EventStream<V> maxAge(Duration age) {
+    options().setAgeMsMax(Wire.millis(age));
     return this;
   }
 

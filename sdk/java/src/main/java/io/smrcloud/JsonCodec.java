@@ -49,6 +49,11 @@ final class JsonCodec<V> implements Codec<V> {
     return reader.getValueType();
   }
 
+  /** Writes any part of a value with the same settings. */
+  ObjectWriter partWriter() {
+    return writer.forType(Object.class);
+  }
+
   /** Clients in other languages read events, so their times have no name of a zone. */
   Codec<V> forEvents() {
     return new Events<>(

@@ -10,12 +10,17 @@ final class ProtocolVersion {
   static final int ATOMIC = 2;
   static final int TYPED = 3;
   static final int WEB = 4;
+  static final int INDEXED = 5;
 
   private ProtocolVersion() {}
 
   static int lowestFor(DeclarationOrBuilder declaration) {
     var commands = declaration.getCommandsList();
     var containers = declaration.getContainersList();
+    if (containers.stream()
+        .anyMatch(each -> each.getIndexesCount() > 0 || each.getStream().hasAgeMsMax())) {
+      return INDEXED;
+    }
     if (commands.stream().anyMatch(Command::hasAllow)
         || containers.stream().anyMatch(container -> container.getStream().hasAllow())) {
       return WEB;

@@ -2,6 +2,7 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 import io.smrcloud.proto.Operation;
+import io.smrcloud.proto.Query;
 import io.smrcloud.proto.Scan;
 
 /** The keys of a scan, such as {@code Range.from("a").to("b").limit(10)}. Immutable. */
@@ -57,11 +58,25 @@ public final class Range {
   }
 
   Operation.Builder scanOf(int container) {
+    return isBackward ? Wire.on(container).setScanBack(keys()) : Wire.on(container).setScan(keys());
+  }
+
+  Query.Builder query() {
+    Scan.Builder keys = keys();
+    var query = Query.newBuilder().setReverse(isBackward);
+    query.getKeysBuilder().setStart(keys.getStart());
+    if (keys.hasEnd()) {
+      query.getKeysBuilder().setEnd(keys.getEnd());
+    }
+    return keys.hasLimit() ? query.setLimit(keys.getLimit()) : query;
+  }
+
+  private Scan.Builder keys() {
     Scan.Builder keys = scan.toBuilder();
     if (prefixEnd != null) {
       keys.setEnd(least(prefixEnd, scan.hasEnd() ? scan.getEnd() : null));
     }
-    return isBackward ? Wire.on(container).setScanBack(keys) : Wire.on(container).setScan(keys);
+    return keys;
   }
 
   private static ByteString least(ByteString key, ByteString otherOrNull) {

@@ -68,6 +68,18 @@ final class Schemas {
     return !schema.has("type") && !schema.has("$ref") && !schema.has("enum");
   }
 
+  /** The schema of a type with its definitions, as JSON text. Empty if the type has none. */
+  static Optional<String> standalone(JavaType type) {
+    try {
+      var schemas = new Schemas();
+      ObjectNode schema = schemas.of(type);
+      schema.putObject("$defs").setAll(schemas.definitions);
+      return Optional.of(schema.toString().replace(REFERENCE, "#/$defs/"));
+    } catch (RuntimeException withoutSchema) {
+      return Optional.empty();
+    }
+  }
+
   /** The definitions as JSON text. */
   Map<String, String> named() {
     Map<String, String> named = new TreeMap<>();

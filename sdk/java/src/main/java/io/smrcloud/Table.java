@@ -1,6 +1,7 @@
 package io.smrcloud;
 
 import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Query;
 import io.smrcloud.proto.Result;
 import java.time.Duration;
 import java.util.Collections;
@@ -19,12 +20,31 @@ import java.util.function.Predicate;
  * by itself, and a command with a lock may use only the locked keys.
  */
 public final class Table<V> {
+  private final Containers containers;
   private final int container;
   private final Codec<V> codec;
 
-  Table(int container, Codec<V> codec) {
+  Table(Containers containers, int container, Codec<V> codec) {
+    this.containers = containers;
     this.container = container;
     this.codec = codec;
+  }
+
+  /**
+   * Declares an index over fields such as {@code "name"} or {@code "address.city"}, in an atomic
+   * application. A row in which one of them is missing or null is not in the index.
+   *
+   * @throws IllegalArgumentException if the type of the values has no such field
+   */
+  public Index<V> index(String name, String... fields) {
+    var index = io.smrcloud.proto.Index.newBuilder().setName(name);
+    return containers.index(this, container, index, fields);
+  }
+
+  /** As {@link #index}, but a command is refused if two rows agree in all fields at its end. */
+  public Index<V> uniqueIndex(String name, String... fields) {
+    var index = io.smrcloud.proto.Index.newBuilder().setName(name).setUnique(true);
+    return containers.index(this, container, index, fields);
   }
 
   /** A copy of the key's value. */
@@ -62,6 +82,21 @@ public final class Table<V> {
       found.put(entry.getKey().toStringUtf8(), codec.decode(entry.getValue()));
     }
     return Collections.unmodifiableMap(found);
+  }
+
+  /** As a scan, in pages of the range's limit. The cursor is that of the previous page, if any. */
+  public Page<V> page(Context ctx, Range range, Optional<String> cursor) {
+    return query(ctx, range.query(), cursor);
+  }
+
+  Page<V> query(Context ctx, Query.Builder query, Optional<String> cursor) {
+    cursor.ifPresent(query::setCursor);
+    Result result = ctx.run().ask(Wire.on(container).setQuery(query));
+    var rows =
+        result.getEntriesList().stream()
+            .map(row -> new Page.Row<>(row.getKey().toStringUtf8(), codec.decode(row.getValue())));
+    return new Page<>(
+        rows.toList(), result.hasCursor() ? Optional.of(result.getCursor()) : Optional.empty());
   }
 
   /** Locks one key, which need not have a value. */

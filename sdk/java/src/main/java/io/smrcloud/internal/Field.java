@@ -80,26 +80,25 @@ public record Field(
     return isNullable || type.isReferenceType();
   }
 
-  private static List<BeanProperty> properties(JavaType record) {
+  /** All that Jackson writes for a type, which need not be a record. */
+  public static List<BeanProperty> properties(JavaType record) {
     List<BeanProperty> properties = new ArrayList<>();
-    var collector =
-        new JsonObjectFormatVisitor.Base(null) {
-          @Override
-          public void property(BeanProperty property) {
-            properties.add(property);
-          }
-
-          @Override
-          public void optionalProperty(BeanProperty property) {
-            properties.add(property);
-          }
-        };
     Json.MAPPER.acceptJsonFormatVisitor(
         record,
         new JsonFormatVisitorWrapper.Base() {
           @Override
           public JsonObjectFormatVisitor expectObjectFormat(JavaType type) {
-            return collector;
+            return new JsonObjectFormatVisitor.Base(getContext()) {
+              @Override
+              public void property(BeanProperty property) {
+                properties.add(property);
+              }
+
+              @Override
+              public void optionalProperty(BeanProperty property) {
+                properties.add(property);
+              }
+            };
           }
         });
     return properties;

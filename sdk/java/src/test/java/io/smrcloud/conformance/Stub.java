@@ -8,6 +8,7 @@ public final class Stub {
     switch (args.length == 0 ? "" : args[0]) {
       case "typed" -> new TypedStub().run();
       case "releases" -> new ReleasesStub().run(args[args.length - 1]);
+      case "indexes" -> new IndexesStub().run();
       case "users" -> new UsersStub().run();
       case "atomic" -> new AtomicStub().run();
       case "sequence" -> new SequenceStub().run();

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { Application, pageOf } from "smrcloud";
+import { Service } from "smrcloud/testing";
+
+import { startHost } from "./host.js";
+import { Stay } from "./ward.js";
+
+const WARD = join(import.meta.dirname, "ward.js");
+const stays = new Application("test", { atomic: true }).table("stays", { schema: Stay });
+
+test("a client follows the cursor through pages with dates", async () => {
+  await using ward = new Service([process.execPath, WARD]);
+  const stay = (ms: number) => ({ place: { ward: "east" }, admitted: new Date(ms) });
+  for (const [key, ms] of Object.entries({ ann: 1500, bob: 999, zoe: 1000 }))
+    await ward.command("admit", { key, stay: stay(ms) });
+  const since = (cursor?: string | null) =>
+    ward.command("since", { start: new Date(1000), cursor }, { output: pageOf(Stay) });
+  const first = await since();
+  assert.deepEqual(first?.rows, [{ key: "zoe", value: stay(1000) }]);
+  assert.deepEqual(await since(first.cursor), { rows: [{ key: "ann", value: stay(1500) }], cursor: null });
+});
+
+test("the compiler and the declaration both name a wrong field", () => {
+  assert.throws(
+    // @ts-expect-error The field is misspelt.
+    () => stays.index("by", ["previous.place.wart"]),
+    /"by" of "stays".*no field "wart"; it has ward/,
+  );
+  // @ts-expect-error An object has no order.
+  assert.throws(() => stays.index("by", ["place"]), /"place" is not stored as text/);
+  // @ts-expect-error The fields are no array.
+  assert.throws(() => stays.index("by", "admitted"), /needs an array of fields/);
+});
+
+test("a query that does not fit its index is explained", async () => {
+  const [index, ctx] = [stays.index("by", ["admitted"]), undefined as never];
+  // @ts-expect-error There is one field.
+  await assert.rejects(index.get(ctx, [new Date(), 1]), /at most 1 values/);
+  // @ts-expect-error The bound is no date.
+  await assert.rejects(index.range(ctx, [], { start: NaN }), /NaN/);
+  await assert.rejects(index.prefix(ctx, [], { startsWith: "2027" }), /use range/);
+});
+
+test("an index and a greatest age each need version 5", async () => {
+  await using ward = await startHost(WARD);
+  assert.equal(ward.declaration?.version, 5);
+  assert.match(ward.declaration.containers[0]?.rowSchema ?? "", /"format":"date-time"/);
+  assert.match(ward.declaration.schemas.sinceOutputValue ?? "", /"admitted".*schemas\/sinceOutputValue/);
+  await using aging = await startHost(join(import.meta.dirname, "exposing.js"), { AGE_MS: "60000" });
+  assert.equal(aging.declaration?.version, 5);
+  assert.equal(aging.declaration.containers[1]?.stream?.ageMsMax, 60_000n);
+});
