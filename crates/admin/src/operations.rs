@@ -5,7 +5,9 @@ pub mod apply;
 pub mod backup;
 mod brake;
 pub mod down;
+pub mod import;
 pub mod inspect;
+mod purge;
 mod refresh;
 pub mod rejuvenation;
 pub mod replace;
@@ -33,6 +35,7 @@ pub fn list(all: &mut impl List) {
     all.request::<replace::Rejuvenate>();
     all.request::<rejuvenation::Rejuvenation>();
     all.request::<withdraw::Withdraw>();
+    all.request::<import::GrantImport>();
     all.request::<admit::Admit>();
     all.request::<upgrade::Upgrade>();
     all.request::<users::ListUsers>();
@@ -42,6 +45,7 @@ pub fn list(all: &mut impl List) {
     all.request::<users::UnblockUser>();
     all.command::<replace::Replace>(CHANGE);
     all.command::<refresh::Refresh>(CHANGE);
+    all.command::<purge::Purge>(CHANGE);
     all.command::<brake::Pause>(RECOVER);
     all.command::<brake::Resume>(RECOVER);
     all.command::<brake::SetTime>(RECOVER);

@@ -5,6 +5,8 @@ mod activity;
 mod atomic;
 mod config;
 mod further;
+#[doc(hidden)]
+pub mod import;
 mod interface;
 mod kept;
 mod meter;
@@ -30,6 +32,7 @@ mod times;
 mod visitors;
 mod work;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,7 +47,7 @@ use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, declared,
 };
 use crate::behaviour::Behaviour;
-use crate::state::{Chunk, STREAMS_NEED_ATOMIC, State, Stored, Taken};
+use crate::state::{Chunk, INDEXES_NEED_ATOMIC, STREAMS_NEED_ATOMIC, State, Stored, Taken};
 use crate::timers::{TimerSummary, Timers};
 use activity::{Activity, watched};
 pub use activity::{CommandResult, Computing};
@@ -83,7 +86,8 @@ impl<A: Application> Host<A> {
     /// If a setting is out of range.
     ///
     /// # Panics
-    /// If the application is atomic, but has its own snapshot. Or if it has streams, and is not atomic.
+    /// If the application is atomic, but has its own snapshot. Or if it has streams or indexes, and is not
+    /// atomic.
     pub fn new(application: A, config: HostConfig, sink: EventSink) -> Result<Host<A>, BadHostConfig> {
         let scheduler = Scheduler::new(config.validate()?)?;
         // Undone commands count as running, and the next round still has to fill.
@@ -95,6 +99,8 @@ impl<A: Application> Host<A> {
         queue.has_streams = application.state().is_some_and(State::has_streams);
         queue.exposed_streams = application.state().map(State::exposed_streams).unwrap_or_default();
         assert!(application.atomic() || !queue.has_streams, "{STREAMS_NEED_ATOMIC}");
+        let has_indexes = application.state().is_some_and(State::has_indexes);
+        assert!(application.atomic() || !has_indexes, "{INDEXES_NEED_ATOMIC}");
         let queue = Mutex::new(queue);
         let timers = Arc::new(Timers::new(application.atomic()));
         let application = Arc::new(application);
@@ -160,7 +166,8 @@ impl<A: Application> AnyHost for Host<A> {
         let timers = self.0.timers.due(&pauses, &|stream, bytes| {
             stream.map_or(!is_state_full, |it| further::has_room(&*self.0.application, it, bytes))
         });
-        carried.into_iter().chain(waits).chain(timers).min()
+        let events = self.0.application.state().and_then(State::next_expiry);
+        carried.into_iter().chain(waits).chain(timers).chain(events).min()
     }
 
     fn timers(&self) -> TimerSummary {
@@ -428,8 +435,10 @@ impl<A: Application> Inner<A> {
                 if let Some((application, atomic, _)) = parts
                     && let Some(state) = application.state()
                 {
+                    let tables = BTreeSet::from_iter(corrections.iter().map(|it| it.table.as_str()));
+                    let indexes = tables.iter().flat_map(|table| state.index_spans(table)).collect();
                     let _commits = match &atomic {
-                        Some(atomic) => Some(atomic.lock_entries(&corrections).await),
+                        Some(atomic) => Some(atomic.lock_entries(&corrections, indexes).await),
                         None => None,
                     };
                     for correction in &*corrections {
@@ -437,6 +446,7 @@ impl<A: Application> Inner<A> {
                         let own = || host.upgrade()?.queue().own_write(correction);
                         state.correct((table, key), own, value).await;
                     }
+                    tables.into_iter().for_each(|table| state.rebuild_indexes(table));
                 }
                 Ok(Vec::new())
             }
@@ -526,6 +536,9 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
             Some((atomic, state)) => Box::pin(atomic.deliver(state, request, context.now())).await.reply(),
             None => delivery::Answer::Refused(StreamError::NoSuchStream).reply(),
         });
+    }
+    if import::is_request(command, &context) {
+        return Box::pin(import::serve(&application, atomic.as_deref(), &context, &activity)).await;
     }
     if declared::is_undeclared(&*application, &context, command) {
         return Ok(declared::UNDECLARED.to_vec());

@@ -28,4 +28,4 @@ pub use follower::{Follower, StreamEvent};
 pub use invocation::{ContactId, Effect, Event, Invocation, Report, Ticket};
 pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, UNAVAILABLE, Unknown};
 pub use proof::{ProofCheck, ServiceProofs};
-pub use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL};
+pub use smr_wire::idempotency::{IdempotencyKey, KEY_PURGED, KEY_REUSED, KEYS_FULL};

@@ -62,7 +62,8 @@ pub enum Failure {
     /// [`Refusal::Stale`], an earlier copy of the command may have been executed.
     #[error("the service refuses: {0}")]
     Refused(Refusal),
-    /// Certified: the application failed on the command, in the same way on every replica.
+    /// Certified: the application failed on the command, in the same way on every replica. With the text
+    /// [`KEY_PURGED`](crate::KEY_PURGED), an earlier call has run the command, and its reply is erased.
     #[error("{}", fault(.0))]
     Fault(String),
     /// Certified: the service's list of clients does not allow the command to this client, its state is
@@ -239,7 +240,7 @@ pub enum Lie {
 
 /// Most faults that a service replies name the application themselves.
 fn fault(text: &str) -> String {
-    let subject = if text.starts_with("the application failed") {
+    let subject = if text.starts_with("the application failed") || text == crate::KEY_PURGED {
         ""
     } else {
         "the application failed on the command: "

@@ -3,7 +3,7 @@
 //! Each folder imports only from those below it:
 //!
 //! ```text
-//!   recovery      backup, restore, rescue, inspect
+//!   recovery      backup, restore, rescue, inspect, export
 //!   commands      store what is wanted, and run the loop until it is reached
 //!   supervisor    runs the loop without end, for a service or a zone
 //!   reconciler    the loop: observe, plan, perform
@@ -33,6 +33,7 @@ pub use commands::hand_over::{HandedOver, hand_over};
 pub use commands::leave::{Departure, leave};
 pub use commands::remove::{RemoveError, Removed, abandon, remove, remove_unfinished, stop_for_rescue};
 pub use commands::{adopt, apply, compare, key_shares, leftovers, rekey, releases, scheduler, users};
+pub use inventory::archive::ArchiveStatus;
 pub use inventory::backups::BackupStatus;
 pub use inventory::collection::{health, needs_help, running, watch_of};
 pub use inventory::consumers::consumers;
@@ -54,7 +55,10 @@ pub use provider::process::Processes;
 pub use provider::{Handle, Lifetime, Places, Provider, agent, machine};
 pub use reconciler::dump::DumpError;
 pub use reconciler::fuzzing::{Subjects, forget_verdicts};
-pub use recovery::{backup, brake, inspect, rescue, restore, scheduled, timers};
+pub use recovery::{
+    archiver, backup, brake, export, import, inspect, point_in_time, purge, rescue, restore, scheduled,
+    timers,
+};
 pub use state::disks::Disk;
 pub use state::endpoints::OldEndpoints;
 pub use state::error::DeployError;

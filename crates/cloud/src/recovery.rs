@@ -1,9 +1,15 @@
 //! Backups, a look at their state, and the ways back from losses that a service does not survive by itself.
 
+pub mod archiver;
 pub mod backup;
 pub mod brake;
+mod certified;
+pub mod export;
+pub mod import;
 pub mod inspect;
 pub(crate) mod placement;
+pub mod point_in_time;
+pub mod purge;
 pub mod rescue;
 pub mod restore;
 pub mod scheduled;

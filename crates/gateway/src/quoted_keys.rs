@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use smr_client::{Client, Failure, KEY_REUSED};
+use smr_client::{Client, Failure, KEY_PURGED, KEY_REUSED};
 use smr_commands::form;
 
 use crate::keys::Key;
@@ -38,6 +38,7 @@ impl SpelledKey {
             Err(Failure::Forbidden { why: KEY_REUSED }) => Ok(literal),
             // The other refusals meet only a free key, or the call as well.
             Ok(_) | Err(Failure::Forbidden { .. }) => Ok(self.bare),
+            Err(Failure::Fault(why)) if why == KEY_PURGED => Ok(self.bare),
             Err(failure) if failure.may_have_executed() => Err(Failure::Unreachable { last: None }),
             Err(failure) => Err(failure),
         }

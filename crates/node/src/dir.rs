@@ -8,6 +8,7 @@ pub mod identity;
 pub mod initial_state;
 pub mod local;
 pub(crate) mod locks;
+pub(crate) mod log_file;
 pub mod members;
 pub mod program;
 pub(crate) mod public_file;
@@ -22,3 +23,6 @@ pub const GENESIS_FILE: &str = "genesis.bin";
 pub(crate) const RAN_FILE: &str = "ran";
 
 pub const GENESIS_BYTES_MAX: usize = 1 << 20;
+
+/// The file with that result, in the directory of the replica.
+pub const REVERSED_FILE: &str = "reversed.state";

@@ -13,8 +13,11 @@ mod directory;
 pub mod files;
 pub(crate) mod from_snapshot;
 pub(crate) mod keeper;
+pub(crate) mod leftovers;
 pub(crate) mod read_only;
 pub(crate) mod recovery;
+#[doc(hidden)]
+pub mod tail;
 pub mod writer;
 
 use std::fs;
@@ -35,6 +38,9 @@ pub(crate) const STORE_DIR: &str = "store";
 
 /// Keeps the last damaged store for analysis. No replica resumes from it.
 pub(crate) const DAMAGED_DIR: &str = "store-damaged";
+
+/// The draft of the store that a replica in memory writes for a rescue.
+const DUMP_DIR: &str = "dump";
 
 /// Names the incarnation of the store; empty until the replica is readmitted.
 pub(crate) const LIFE_FILE: &str = "life";

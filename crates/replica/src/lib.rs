@@ -70,15 +70,16 @@ mod state;
 pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
-pub use interface::{effect, gate, message, status, swap, vitals};
+pub use interface::{effect, ended, gate, message, status, swap, vitals};
 pub use membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };
 pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
+pub use state::import;
 pub use state::{
-    adoption, configuration, confirmation, erasure, idempotency, parked, programs, resharing, rights,
-    sessions, settling, snapshot, staging, state_size, system, timers, web,
+    adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, resharing,
+    rights, sessions, settling, snapshot, staging, state_size, system, timers, web,
 };
 
 pub use config::Config;
@@ -96,6 +97,7 @@ pub use orders::adopt::Adopt;
 pub use orders::checkpoint::CheckpointOrder;
 pub use orders::interruption::Interruption;
 pub use orders::policy::NewPolicy;
+pub use orders::purge::PurgeOrder;
 pub use orders::reversal::Reversal;
 pub use orders::rights::NewRights;
 pub use orders::scheduler::NewScheduling;

@@ -14,6 +14,7 @@ pub mod interruption;
 mod members;
 pub mod pause;
 pub mod policy;
+pub mod purge;
 mod release;
 pub mod reversal;
 pub mod rights;
@@ -110,6 +111,7 @@ orders! {
     Interruption(interruption::Interruption) = 72,
     Stage(stage::Stage) = 73,
     Policy(policy::NewPolicy) = 74,
+    Purge(purge::PurgeOrder) = 75,
 }
 
 impl Order {

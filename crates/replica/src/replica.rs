@@ -2,6 +2,7 @@
 //! generation.
 
 mod adopting;
+mod archiving;
 mod checkpoint_on_demand;
 mod checkpoints;
 mod client;
@@ -26,6 +27,7 @@ mod peer;
 mod postponed_requests;
 mod program;
 mod program_end;
+mod purging;
 mod pushes;
 mod reads;
 mod reexecution;
@@ -75,10 +77,12 @@ use self::idle_checkpoint::Idling;
 use self::key_fetching::Fetching;
 use self::keys::Keys;
 pub use self::offline::Offline;
+use self::offline::stream::Stream;
 use self::orders::PendingOrder;
 use self::postponed_requests::Postponed;
 use self::program::Releasing;
 use self::program_end::Finishing;
+use self::purging::Erasing;
 use self::pushes::Subscribers;
 use self::reads::Reading;
 use self::replay::Replaying;
@@ -170,6 +174,8 @@ pub struct Replica {
     /// Time for which this replica still votes beyond a full log.
     extension_ms: u64,
     offline: Option<Offline>,
+    stream: Option<Stream>,
+    is_archived: bool,
     /// The state of the application before slot 1, until there is a stable checkpoint. Empty if the
     /// application begins with its own.
     initial: Vec<Chunk>,
@@ -217,6 +223,7 @@ pub struct Replica {
     rollback_detection: RollbackDetection,
     replaying: Replaying,
     idling: Idling,
+    erasing: Erasing,
     pace: Pace,
     fetching: Fetching,
     round_trips: RoundTrips,
@@ -331,6 +338,8 @@ impl Replica {
             adopting: Adopting::default(),
             extension_ms: 0,
             offline: None,
+            stream: None,
+            is_archived: false,
             initial: Vec::new(),
             turn: 0,
             halted: None,
@@ -367,6 +376,7 @@ impl Replica {
             rollback_detection: RollbackDetection::default(),
             replaying: Replaying::default(),
             idling: Idling::default(),
+            erasing: Erasing::default(),
             pace: Pace::default(),
             fetching: Fetching::default(),
             agreed: genesis.config.clone(),
@@ -460,6 +470,7 @@ impl Replica {
             Event::Checkpointed { slot, state } => self.on_checkpointed(slot, state),
             Event::Snapshot { slot, turn, state } => self.on_chunked(slot, turn, state),
             Event::Kept(slot) => self.on_kept(slot),
+            Event::Erased { files_left } => self.on_erased(files_left),
             Event::NotKept { slot, why } => self.on_not_kept(slot, why),
             Event::Standby { turn, report } => self.on_standby(turn, report),
             Event::Restored { slot, result } => self.on_restored(slot, result),
@@ -631,7 +642,7 @@ impl Replica {
 
     /// Hands the waiting events to the ordering, until there are none left.
     fn run_consensus(&mut self, clock: Timestamp) {
-        if self.pauses_ordering() {
+        if self.follows_stream() || self.pauses_ordering() {
             return;
         }
         let mut ordered = EngineEffects::default();
@@ -747,6 +758,7 @@ impl Replica {
                 self.tick_handover();
                 self.tick_endpoints(clock);
                 self.tick_timers();
+                self.tick_purging();
             }
             Timer::Ceremony => {
                 if self.makes_shares() {

@@ -281,6 +281,13 @@ fn encodings_are_unchanged() {
     pins.add("system.pause-order", &Order::from(order), hash);
     let order = SetTime::sign(&administrator, genesis.service(), 4, Timestamp(7));
     pins.add("system.set-time", &Order::from(order), hash);
+    let order = smr_replica::PurgeOrder::sign(&administrator, genesis.service(), 5);
+    pins.add("system.purge-order", &Order::from(order), hash);
+    pins.add(
+        "system.purge",
+        &SystemCommand::Purge { end: Slot(3), need: smr_replica::purging::Need::Files },
+        hash,
+    );
     add_web(&mut pins, genesis.service(), &administrator);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }

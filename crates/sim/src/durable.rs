@@ -6,7 +6,7 @@ use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::{Effect, Found, Gate, Genesis, Snapshot};
-use smr_store::{CheckpointWriter, ChunkName, Chunks, OpenError, Store, StoreConfig, StoreError};
+use smr_store::{CheckpointWriter, ChunkName, Chunks, Disk, OpenError, Store, StoreConfig, StoreError};
 use smr_wire::Slot;
 
 use crate::disk::SimDisk;
@@ -209,6 +209,23 @@ impl Durable {
     pub(crate) fn prune(&mut self, slot: Slot, standing: &[Written]) {
         let standing: Vec<Vec<u8>> = standing.iter().map(smr_wire::encode).collect();
         self.store.prune(slot.0, &standing).expect("there is room");
+    }
+
+    /// Begins or continues an erasure. Returns the number of files that are left.
+    pub(crate) fn erase(&mut self, slot: Slot) -> usize {
+        self.store
+            .erase(slot.0)
+            .and_then(|segments| self.states.erase(slot.0, segments))
+            .expect("the disk works")
+    }
+
+    /// The names of the files that contain `text`.
+    pub(crate) fn files_with(&self, text: &str) -> Vec<String> {
+        let has_text = |name: &String| {
+            String::from_utf8_lossy(&self.disk.read(name, 0, usize::MAX).expect("it is listed"))
+                .contains(text)
+        };
+        self.disk.list().expect("the disk works").into_iter().map(|file| file.name).filter(has_text).collect()
     }
 
     /// Writes all records, including those that are no promises.

@@ -558,6 +558,7 @@ fn system(command: &SystemCommand) -> String {
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
         SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
+        SystemCommand::Purge { .. } => "needs a checkpoint for a purge".to_owned(),
         SystemCommand::ProviderKeys(_) => "reports the keys of a provider".to_owned(),
         SystemCommand::Staged { vote, .. } => match vote {
             StageVote::Ready => "has the next program ready".to_owned(),
@@ -579,6 +580,7 @@ fn order(order: &Order) -> String {
         Order::Settings(order) => {
             format!("names the settings of order {}", order.agreed.order)
         }
+        Order::Purge(order) => format!("orders purge {}", order.number),
         Order::Schedule(order) => format!("names the scheduler {}", order.scheduling.preset),
         Order::Rights(order) => format!("names the rights of order {}", order.rights.order),
         Order::Reconfigure(order) => {

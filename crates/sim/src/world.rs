@@ -37,8 +37,8 @@ use smr_crypto::{Digest, IdentityKey, PublicKey, Verifier};
 use smr_replica::programs::{Begins, Release, Running};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Event, FirstConfiguration, Found, Genesis, Incarnations, Member,
-    Membership, NewRights, NewScheduling, NewSettings, Replica, RestartCertificate, Rights, Scheduling,
-    Secrets, Upgrade, Version,
+    Membership, NewRights, NewScheduling, NewSettings, PurgeOrder, Replica, RestartCertificate, Rights,
+    Scheduling, Secrets, Upgrade, Version,
 };
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Timestamp};
@@ -273,6 +273,19 @@ impl World {
         for machine in 0..self.machines.len() {
             self.plan(at_us, SimEvent::Event { machine, event: Event::Order(upgrade.into()) });
         }
+    }
+
+    /// The administrator orders a purge at `at_us`.
+    pub fn purge(&mut self, number: u32, at_us: u64) {
+        let order = PurgeOrder::sign(&self.administrator, self.group.service, number);
+        for machine in 0..self.machines.len() {
+            self.plan(at_us, SimEvent::Event { machine, event: Event::Order(order.into()) });
+        }
+    }
+
+    /// The names of the files of a machine that contain `text`.
+    pub fn files_with(&self, machine: usize, text: &str) -> Vec<String> {
+        self.machines[machine].disk.iter().flat_map(|disk| disk.files_with(text)).collect()
     }
 
     /// The administrator gives clients other rights, and sends the order to one replica.

@@ -15,6 +15,7 @@ mod model_confirmation;
 mod model_lanes;
 mod outage;
 mod predictions;
+mod purges;
 mod reads;
 mod regressions;
 mod rejoin;

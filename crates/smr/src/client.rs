@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 pub use smr_client::connect::BadClient;
 pub use smr_client::{
-    Certified, Client, Config, Failure, IdempotencyKey, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven, StreamEvent,
-    StreamFailure, Subscription, Trouble, UNAVAILABLE, Unknown, Worker,
+    Certified, Client, Config, Failure, IdempotencyKey, KEY_PURGED, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven,
+    StreamEvent, StreamFailure, Subscription, Trouble, UNAVAILABLE, Unknown, Worker,
 };
 pub use smr_crypto::IdentityKey;
 pub use smr_wire::client::{Descriptor, ReplyProof};

@@ -55,6 +55,7 @@ use std::collections::BTreeMap;
 
 use crate::config::StoreConfig;
 use crate::disk::Disk;
+use crate::erasure::{self, Erasure};
 use crate::error::{Damage, OpenError, StoreError};
 use crate::names;
 use crate::segment;
@@ -130,6 +131,7 @@ pub struct CheckpointWriter<D> {
     kept: Vec<Standing>,
     /// Those of `kept` whose chunks were not read since the store was opened.
     unverified: Vec<FoundCheckpoint>,
+    erasure: Erasure,
 }
 
 /// A checkpoint on the disk, with the numbers of the files that it refers to.
@@ -159,7 +161,7 @@ impl<D: Disk> CheckpointWriter<D> {
         unverified: Vec<FoundCheckpoint>,
     ) -> CheckpointWriter<D> {
         kept.sort_unstable_by_key(|standing| standing.slot);
-        CheckpointWriter { disk, config, owner, kept, unverified }
+        CheckpointWriter { disk, config, owner, kept, unverified, erasure: Erasure::default() }
     }
 
     /// Verifies the checkpoints that the opening of the store did not read, unless that is done. Returns the
@@ -183,6 +185,7 @@ impl<D: Disk> CheckpointWriter<D> {
         self.remove_leftovers()?;
         let mut base = self.base(slot)?;
         let mut plan = self.plan(&mut base, chunks)?;
+        let cleared = plan.erase(&self.erasure.suspects, self.config.chunk_file_bytes);
         let (verified, damage) = if chunks.is_urgent() {
             (base.verified, None)
         } else {
@@ -204,8 +207,29 @@ impl<D: Disk> CheckpointWriter<D> {
         let stay = self.config.checkpoints_kept;
         self.kept.drain(..self.kept.len().saturating_sub(stay));
         self.remove_others()?;
+        let is_needed = |file: &u64| self.kept.iter().any(|standing| standing.files.contains(file));
+        self.erasure.suspects.retain(|file| is_needed(file) && !cleared.contains(file));
         let prune_to = (self.kept.len() >= stay).then(|| self.kept[0].slot);
         Ok(Kept { slot, prune_to, written_bytes, repaired: older.or(base.damage).or(damage) })
+    }
+
+    /// Begins to erase the chunks that only checkpoints before `slot` need, unless that has begun. No such
+    /// checkpoint may follow. `segments` is the result of [`crate::Store::erase`]. Returns the number of
+    /// files that wait for further checkpoints. With 0, the erasure is complete and durable.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn erase(&mut self, slot: u64, segments: usize) -> Result<usize, StoreError> {
+        if self.erasure.lacks(&self.disk, slot)? {
+            let files = segment::list(&self.disk)?;
+            self.erasure =
+                Erasure::new(slot, files.iter().filter_map(|file| names::chunk_file_number(&file.name)));
+        }
+        let left = segments + self.erasure.suspects.len();
+        if left == 0 {
+            erasure::complete(&mut self.disk, slot)?;
+        }
+        Ok(left)
     }
 
     fn check(&self, header: &[u8], chunks: &dyn Chunks) -> Result<(), StoreError> {

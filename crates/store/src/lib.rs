@@ -12,6 +12,7 @@
 //! - `segment`, `record`, `sheet`: the format of the log's files, and the proof that they are complete;
 //! - [`checkpoint`]: incremental checkpoints, written in the background and
 //!   verified as they are read;
+//! - `erasure`: removes all files with data from before a slot;
 //! - [`error`]: torn tails, damage, and advice.
 //!
 //! # Torn tail or damage
@@ -50,6 +51,7 @@
 pub mod checkpoint;
 pub mod config;
 pub mod disk;
+mod erasure;
 pub mod error;
 mod names;
 mod record;

@@ -9,6 +9,9 @@ pub(crate) const NEW_SPARE: &str = "spare-new";
 /// Prefix of files that are not complete yet.
 pub(crate) const TEMPORARY: &str = "tmp-";
 
+/// Prefix of the file that records the last erasure.
+pub(crate) const ERASED: &str = "erased-";
+
 const LOG: &str = "log-";
 const SPARE: &str = "spare-";
 const CHECKPOINT: &str = "cp-";
@@ -36,6 +39,10 @@ pub(crate) fn checkpoint(slot: u64) -> String {
 
 pub(crate) fn checkpoint_slot(name: &str) -> Option<u64> {
     numbered(name, CHECKPOINT, checkpoint)
+}
+
+pub(crate) fn erased(slot: u64) -> String {
+    format!("{ERASED}{slot:016}")
 }
 
 pub(crate) fn chunk_file(number: u64) -> String {

@@ -3,6 +3,7 @@
 use crate::checkpoint::{CheckpointWriter, FoundCheckpoint, Standing};
 use crate::config::StoreConfig;
 use crate::disk::Disk;
+use crate::erasure::{self, Erasure};
 use crate::error::{Damage, StoreError, Torn};
 use crate::names;
 use crate::record::{self, HEAD_BYTES, Head, RECORDS_AT, Seed};
@@ -34,6 +35,7 @@ pub struct Store<D> {
     checkpoints: Vec<Standing>,
     /// Those of them whose chunks were not read.
     unverified: Vec<FoundCheckpoint>,
+    erasure: Erasure,
     /// The first failure.
     stopped: Option<String>,
 }
@@ -147,6 +149,22 @@ impl<D: Disk> Store<D> {
         }
         let pruned = self.prune_segments(slot, head);
         self.guard(pruned)
+    }
+
+    /// Begins to erase the records up to `slot`, unless that has begun. No later record may be of such a
+    /// slot. Returns the number of segments that [`Store::prune`] has yet to remove.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn erase(&mut self, slot: u64) -> Result<usize, StoreError> {
+        self.check_running()?;
+        if self.erasure.lacks(&self.disk, slot)? {
+            let removed = erasure::remove_used_spares(&mut self.disk);
+            self.guard(removed)?;
+            self.erasure =
+                Erasure::new(slot, self.full.iter().map(|full| full.number).chain([self.current.number]));
+        }
+        Ok(self.erasure.suspects.len())
     }
 
     /// Excludes a checkpoint whose checksums fit but whose state is wrong. No checkpoint will build on it,
@@ -300,9 +318,11 @@ impl<D: Disk> Store<D> {
         if let Some(last) = self.full.last().filter(|last| !old.contains(&last.number)) {
             segment::seal(&mut self.disk, last.number)?;
         }
-        segment::recycle(&mut self.disk, &self.config, &old)?;
         self.full.drain(..old.len());
-        Ok(())
+        for suspect in old.extract_if(.., |number| self.erasure.suspects.remove(number)) {
+            segment::remove(&mut self.disk, &names::segment(suspect))?;
+        }
+        segment::recycle(&mut self.disk, &self.config, &old)
     }
 }
 
@@ -336,6 +356,7 @@ impl<D> From<Recovered<D>> for Store<D> {
             pruned,
             checkpoints,
             unverified,
+            erasure: Erasure::default(),
             stopped: None,
         }
     }

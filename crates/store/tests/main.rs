@@ -4,5 +4,6 @@
 mod checkpoints;
 mod common;
 mod damaged_records;
+mod erasure;
 mod format;
 mod salvage;

@@ -24,6 +24,11 @@ pub const KEY_REUSED: &str = "the idempotency key belongs to another command; th
 pub const KEYS_FULL: &str = "this client's idempotency keys fill its share of `idempotency_bytes_max`; the \
                              command was not executed";
 
+/// Text of [`Outcome::Fault`] for the repeat of a command whose reply a purge has erased. No application can
+/// cause this text.
+pub const KEY_PURGED: &str =
+    "the command with this idempotency key has run, and a purge has erased its reply; it did not run again";
+
 /// The beginning of the text of [`freed`].
 const KEY_FREED: &str = "the idempotency key is free again; the command was not executed, and may replace ";
 

@@ -99,6 +99,12 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
         let _commits = commits.lock().await;
         state.set_leases_back(by_ms);
     }
+    if let (Some(atomic), Some(state)) = (&atomic, application.state())
+        && state.expiring_streams().next().is_some()
+    {
+        let _commits = atomic.commits.lock().await;
+        state.expiring_streams().for_each(|stream| stream.with(|log| log.expire(now)));
+    }
     let has_room = |stream: Option<&str>, bytes| {
         is_kept && stream.map_or(!rules.is_state_full, |stream| has_room(&*application, stream, bytes))
     };

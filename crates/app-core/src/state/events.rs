@@ -6,10 +6,13 @@
 //! - `log`: the events, their chain of digests, and retention;
 //! - `consumers`: cursors and leases of workers;
 //! - `deliveries`: attempts at events, skips and redeliveries;
+//! - `expiry`: the greatest age;
 //! - `progress`: the stored forms of consumers and deliveries.
 
 mod consumers;
 mod deliveries;
+mod expiry;
+pub(super) mod item;
 mod log;
 mod progress;
 #[cfg(test)]
@@ -17,6 +20,7 @@ mod tests;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use smr_wire::Timestamp;
 use smr_wire::delivery::{self, StreamStatus};
@@ -71,6 +75,10 @@ impl Shared {
         self.with(|log| log.status(self.name(), wanted))
     }
 
+    pub(super) fn has_age_max(&self) -> bool {
+        self.options.age_max.is_some()
+    }
+
     pub(crate) fn is_readable(&self) -> bool {
         self.options.is_readable || self.allow.get().is_some()
     }
@@ -118,12 +126,13 @@ pub struct StreamOptions {
     is_readable: bool,
     awaits_consumers: bool,
     bytes_max: u64,
+    age_max: Option<Duration>,
 }
 
 impl StreamOptions {
     /// A private stream that keeps its last 16 MiB.
     pub const fn new() -> StreamOptions {
-        StreamOptions { is_readable: false, awaits_consumers: false, bytes_max: 16 << 20 }
+        StreamOptions { is_readable: false, awaits_consumers: false, bytes_max: 16 << 20, age_max: None }
     }
 
     /// All clients of the service may read it. Those that may write may also consume it.
@@ -142,6 +151,12 @@ impl StreamOptions {
         StreamOptions { bytes_max, ..self }
     }
 
+    /// It drops each event at this age, at least a second, with the copies that consumers have set aside.
+    /// [`StreamOptions::until_acknowledged`] comes first: such a stream drops only acknowledged events.
+    pub const fn age_max(self, age_max: Duration) -> StreamOptions {
+        StreamOptions { age_max: Some(age_max), ..self }
+    }
+
     /// # Errors
     /// The reason why no stream can have these options.
     pub fn check(self) -> Result<(), &'static str> {
@@ -149,6 +164,9 @@ impl StreamOptions {
             StreamOptions { bytes_max: ..1024, .. } => Err("a stream keeps at least 1024 bytes"),
             StreamOptions { awaits_consumers: true, is_readable: false, .. } => {
                 Err("a stream that waits for consumers has to be readable")
+            }
+            StreamOptions { age_max: Some(age), .. } if age < Duration::from_millis(expiry::STEP_MS) => {
+                Err("a stream keeps its events for at least a second")
             }
             _ => Ok(()),
         }

@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use serde::Serialize;
+use smr_wire::Timestamp;
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::{ConsumerStatus, EVENT_BYTES_MAX, NAME_BYTES_MAX, StreamError};
 use smr_wire::web::Allow;
@@ -128,6 +129,19 @@ impl State {
     /// Keeps the remaining times of consumers when the agreed time goes back. It needs the lock of commits.
     pub(crate) fn set_leases_back(&self, by_ms: u64) {
         self.streams.values().for_each(|stream| stream.with(|log| log.set_leases_back(by_ms)));
+    }
+
+    /// The time at which the next event is too old. It depends on timing as [`State::consumers`] does.
+    pub(crate) fn next_expiry(&self) -> Option<Timestamp> {
+        let of = |stream: &Shared| {
+            let _outside = stream.table.at(0).outside();
+            stream.with(|log| log.next_expiry())
+        };
+        self.expiring_streams().filter_map(of).min()
+    }
+
+    pub(crate) fn expiring_streams(&self) -> impl Iterator<Item = &Shared> {
+        self.streams.values().map(|stream| &**stream).filter(|stream| stream.has_age_max())
     }
 
     pub(crate) fn has_streams(&self) -> bool {

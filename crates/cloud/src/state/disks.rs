@@ -43,6 +43,7 @@ const OWN_NAMES: &[&str] = &[
     "members.bin",
     "public.json",
     "public.spare",
+    "purged",
     "reading.bin",
     "ran",
     "rehearsal",

@@ -1,5 +1,5 @@
-//! The file with the state of [`smr_replica::initial_state`], beside the genesis. It stays there: until the
-//! first checkpoint, a replica that starts again or loses its store begins with it once more.
+//! The file with the state of [`smr_replica::initial_state`], beside the genesis. A purge deletes it. Until
+//! the first checkpoint, a replica that starts again or loses its store begins with it once more.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};

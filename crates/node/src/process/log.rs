@@ -25,8 +25,8 @@ use tracing_subscriber::fmt::format::debug_fn;
 use format::Json;
 pub use format::{BadFormat, LogFormat};
 
-/// The log file in a replica's directory. The process that starts a replica redirects standard error to it.
-pub const LOG_FILE: &str = "replica.log";
+use crate::dir::log_file;
+pub use crate::dir::log_file::LOG_FILE;
 
 /// The message with which the entries of a process begin.
 pub const BEGINS: &str = "the process begins";
@@ -80,6 +80,7 @@ impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Log::File(file) => {
+                let _writing = log_file::lock();
                 shorten(file)?;
                 file.write(bytes)
             }

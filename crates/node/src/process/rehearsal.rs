@@ -34,6 +34,7 @@ use smr_app::state::MigrationReport;
 use smr_text::untrusted::one_line;
 
 use crate::clock::clock;
+pub use crate::dir::REVERSED_FILE;
 use crate::dir::initial_state::{read_chunks, write_chunks};
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
@@ -62,9 +63,6 @@ pub const REVERSE: &str = "--reverse";
 
 /// Has the next program try the result of [`REVERSE`].
 pub const REVERSED: &str = "--reversed";
-
-/// The file with that result, in the directory of the replica.
-pub const REVERSED_FILE: &str = "reversed.state";
 
 /// Begins a line on standard output with a [`Report`] in JSON. The first one shows that the program can start
 /// with the state, and the last one is complete.
@@ -267,7 +265,9 @@ fn perform(
     print_report(&report);
     RUNS_COMMANDS.store(true, Ordering::Relaxed);
     let mut complete = rehearsal.examine(&mut tried)?;
-    complete.pause_ms = report.pause_ms;
+    // A Rust program gets the state only at the switch.
+    let builds_at_rest = matches!(runs, Runs::InThisProcess) && !complete.indexes.is_empty();
+    complete.pause_ms = report.pause_ms.map(|ms| if builds_at_rest { took_ms.max(1) } else { ms });
     print_report(&complete);
     Ok(complete)
 }

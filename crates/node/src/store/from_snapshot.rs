@@ -44,7 +44,7 @@ pub(crate) fn write_dump(
     place: (ReplicaId, PublicKey),
     Dump { checkpoint, records }: &Dump,
 ) -> Result<(), DiskError> {
-    let (draft, store) = (dir.join("dump"), dir.join(STORE_DIR));
+    let (draft, store) = (dir.join(super::DUMP_DIR), dir.join(STORE_DIR));
     let write = || {
         private_dir(&draft)?;
         let state = checkpoint.as_ref().map(|(certificate, snapshot)| (certificate, snapshot.clone()));

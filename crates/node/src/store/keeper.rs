@@ -1,6 +1,7 @@
 //! Passes records and snapshots to the writing threads, and reports their progress to the event loop.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::files::Files;
+use super::leftovers;
 use super::recovery::note_older;
 use super::writer::{Report, Writer};
 use crate::alarm::{Alarm, Ended};
@@ -84,6 +86,17 @@ impl Keeper {
         let header = image.header(certificate);
         let (slot, is_urgent) = (certificate.checkpoint.slot.0, self.is_urgent.clone());
         self.writer.keep(slot, header, Box::new(State { image, is_urgent }));
+    }
+
+    /// Performs [`smr_replica::Effect::Erase`] for the replica in `dir`.
+    pub(crate) fn erase(&self, slot: Slot, dir: PathBuf, results: Results) {
+        let on_erased = move |files_left| {
+            results.put(match files_left {
+                0 => leftovers::erase(&dir, leftovers::BESIDE_STORE, slot),
+                _ => Event::Erased { files_left: Some(files_left) },
+            });
+        };
+        self.writer.erase(slot.0, Box::new(on_erased));
     }
 
     /// See [`Chunks::is_urgent`].

@@ -147,6 +147,12 @@ impl Writer {
         let _ = self.chores.send(Chore::Keep { slot, header, chunks });
     }
 
+    /// Begins or continues an erasure, after all queued work. The chores thread calls `on_erased` with the
+    /// result of [`CheckpointWriter::erase`].
+    pub(super) fn erase(&self, slot: u64, on_erased: OnErased) {
+        self.queue.put(Job::Erase { slot, on_erased }, Due::Now);
+    }
+
     /// Writes everything in the queues, closes the log, and ends the threads.
     pub fn stop(mut self) {
         let threads = std::mem::take(&mut self.threads);
@@ -181,9 +187,12 @@ impl fmt::Debug for Writer {
     }
 }
 
+type OnErased = Box<dyn FnOnce(usize) + Send>;
+
 enum Job {
     Append { ticket: u64, slot: u64, record: Vec<u8>, due: Due },
     Prune { slot: u64, head: Vec<Vec<u8>> },
+    Erase { slot: u64, on_erased: OnErased },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -196,6 +205,7 @@ enum Due {
 
 enum Chore {
     Keep { slot: u64, header: Vec<u8>, chunks: SharedChunks },
+    Erase { slot: u64, segments: usize, on_erased: OnErased },
     Spare,
 }
 
@@ -234,6 +244,7 @@ impl Queue {
     fn put(&self, job: Job, due: Due) {
         let bytes = match &job {
             Job::Append { record, .. } => record.len(),
+            Job::Erase { .. } => 0,
             Job::Prune { head, .. } => head.iter().map(Vec::len).sum(),
         };
         let mut waiting = self.lock();
@@ -349,6 +360,12 @@ impl<D: Disk> Log<D> {
                         (self.on_report)(Report::Durable(ticket));
                     }
                 }
+                Job::Erase { slot, on_erased } => {
+                    let segments = self.store.erase(slot)?;
+                    // An erasure reuses no segment.
+                    self.ask_for_a_spare();
+                    let _ = self.chores.send(Chore::Erase { slot, segments, on_erased });
+                }
                 Job::Prune { slot, head } => {
                     self.store.prune(slot, &head)?;
                     last.take().into_iter().for_each(|ticket| (self.on_report)(Report::Durable(ticket)));
@@ -396,6 +413,12 @@ impl<D: Disk> Doer<D> {
                         Ok(kept) => Report::Kept(kept),
                         Err(error) => Report::NotKept { slot, error },
                     });
+                }
+                Ok(Chore::Erase { slot, segments, on_erased }) => {
+                    match self.checkpoints.erase(slot, segments) {
+                        Ok(files_left) => on_erased(files_left),
+                        Err(error) => (self.on_report)(Report::NotKept { slot, error }),
+                    }
                 }
                 Ok(Chore::Spare) => {
                     self.asked.store(false, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use crate::place::Place;
 
 /// The settings that concern only the customer's own service. Others decide how much disk or network it
 /// takes.
-const SETTINGS: [&str; 10] = [
+const SETTINGS: [&str; 11] = [
     "state_bytes_max",
     "command_bytes_max",
     "command_ms",
@@ -22,6 +22,7 @@ const SETTINGS: [&str; 10] = [
     "session_idle_ms",
     "idempotency_ms",
     "idempotency_bytes_max",
+    "erasure_ms",
     "certified_replies",
 ];
 
@@ -44,8 +45,8 @@ impl Offer {
         let by_wishes = "leave it out; `survives` and `clients_in` in [wish] decide where replicas run";
         refuse(Section::Root, "place", "the provider chooses the places", by_wishes);
         for (section, key) in [(Section::Root, "backups"), (Section::Wish, "lose_at_most")] {
-            let help = "leave it out, and run `smrcloud backup --at URL` on a schedule of your own";
-            refuse(section, key, "the offer takes no backups on a schedule", help);
+            let help = "leave it out; `smrcloud backup --at URL` takes one at any time";
+            refuse(section, key, "the provider decides about backups", help);
         }
         for key in ["commands", "programs"] {
             refuse(Section::Application, key, "the offer runs one build of an application", "name one");
@@ -172,8 +173,8 @@ mod tests {
         let kv = "builtin = \"kv\"";
         for (application, rest, refusal) in [
             (kv, "[[place]]\nname = \"b\"\nssh = \"b\"", "chooses the places"),
-            (kv, "[backups]\nevery = \"1h\"\ncommand = [\"sh\"]", "no backups"),
-            (kv, "lose_at_most = \"1h\"", "no backups"),
+            (kv, "[backups]\nevery = \"1h\"\ncommand = [\"sh\"]", "provider decides about backups"),
+            (kv, "lose_at_most = \"1h\"", "provider decides about backups"),
             (kv, "trusted_hardware = \"tpm\"", "TPMs"),
             (kv, "[settings]\ncheckpoint_slots = 1000", "setting of the provider"),
             (kv, "[access]\nclients = \"all\"", "only listed clients"),

@@ -176,6 +176,11 @@ pub enum Event {
         slot: Slot,
         why: String,
     },
+    /// Result of [`Effect::Erase`].
+    Erased {
+        /// Files that only further checkpoints replace. `None` after a failure.
+        files_left: Option<usize>,
+    },
     /// From the standby of [`SwapEffect::Prepare`].
     Standby {
         turn: u64,
@@ -322,6 +327,8 @@ pub enum Effect {
     },
     /// Ask the host how much the state has grown since its last snapshot.
     Measure,
+    /// Keep the slot for an archiver. Only after [`crate::Replica::set_archived`].
+    Archive(Box<super::ended::EndedSlot>),
     /// Sign a statement with this replica's share of the service key. It takes about 0.3 ms, so a worker does
     /// it.
     Sign {
@@ -376,6 +383,9 @@ pub enum Effect {
         /// Records that replace the dropped ones. They must be on disk before any record is dropped.
         standing: Vec<Written>,
     },
+    /// Begin or continue to erase all files with data from before the checkpoint after this slot. That one or
+    /// a later one is on disk. A repeat costs little, also after a restart.
+    Erase(Slot),
     /// For operators and tests.
     Report(Observation),
 }

@@ -12,6 +12,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 use crate::membership::pairing::{Inherited, Pairing};
 use crate::parameters::config::ENDLESS_MS;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
+use crate::state::purging::Purges;
 use crate::state::staging::Cancellation;
 use crate::state::web::WebStatus;
 
@@ -83,6 +84,7 @@ pub struct Vitals {
     pub stalls: Vec<Stall>,
     /// `None` before the format version that has staged releases.
     pub staging: Option<StagingVitals>,
+    pub purges: Purges,
 }
 
 /// The last [staged release](crate::staging).

@@ -79,6 +79,10 @@ pub struct Config {
     /// Room for idempotency keys. A key counts for 256 bytes and its reply. A client gets a certified refusal
     /// for a new key while it holds more than is free, so one client takes at most half.
     pub idempotency_bytes_max: u64,
+    /// Time after which a deleted value is in no file of a replica and in no new backup, in ms of agreed
+    /// time. The service purges itself after each third of it in which it has changed, and idempotency keys
+    /// keep their replies for at least a third. 2 min to 10 years.
+    pub erasure_ms: u64,
     /// Most bytes of replies in a slot, and of repeated replies as much again. Beyond that, the largest ones
     /// become certified faults. At least `reply_bytes_max`.
     pub slot_reply_bytes_max: u32,
@@ -137,6 +141,7 @@ impl Default for Config {
             session_reply_bytes_max: 64 << 10,
             idempotency_ms: 300_000,
             idempotency_bytes_max: 256 << 20,
+            erasure_ms: 30 * 86_400_000,
             slot_reply_bytes_max: 16 << 20,
             blocks_kept: 2048,
             blocks_bytes_max: 256 << 20,
@@ -207,6 +212,7 @@ impl Config {
         within("session_reply_bytes_max", self.session_reply_bytes_max.into(), 0, 64 << 20)?;
         within("idempotency_ms", self.idempotency_ms, 1000, KEPT_MS_MAX)?;
         within("idempotency_bytes_max", self.idempotency_bytes_max, 1 << 10, 1 << 36)?;
+        within("erasure_ms", self.erasure_ms, 120_000, 3653 * 86_400_000)?;
         let reply = u64::from(self.reply_bytes_max);
         within("slot_reply_bytes_max", self.slot_reply_bytes_max.into(), reply, 1 << 30)?;
         within("blocks_bytes_max", self.blocks_bytes_max, self.slot_reply_bytes_max.into(), 1 << 40)?;

@@ -50,7 +50,7 @@ pub const CONFIRM: &str = "confirm";
 
 /// The earliest version whose replicas all accept these agreed settings.
 pub fn version_needed(settings: &Settings) -> Version {
-    if settings.contains_key(CONFIRM) || settings.contains_key("command_ms") {
+    if [CONFIRM, "command_ms", "erasure_ms"].iter().any(|name| settings.contains_key(*name)) {
         return Version::V0_4_0;
     }
     let later = [STATE_BYTES_MAX, "idempotency_ms", "idempotency_bytes_max"];
@@ -172,6 +172,7 @@ settings! {
             session_reply_bytes_max
             idempotency_ms
             idempotency_bytes_max
+            erasure_ms
             // The replicas sign the same certificate.
             endpoints_valid_ms
             certified_replies

@@ -87,6 +87,7 @@ impl Version {
     /// - Only `state_bytes_max` limits the built-in applications `kv` and `bank`.
     /// - Sequences leave gaps, and a client can shorten the time of its idempotency keys.
     /// - A command can carry the envelope of a [user](crate::web), and its reply then names that envelope.
+    /// - The service [purges](crate::purging) stored replies, by an order and by the setting `erasure_ms`.
     pub const V0_4_0: Version = Version(11);
 
     /// The latest version that this program follows.

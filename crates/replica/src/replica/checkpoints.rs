@@ -26,6 +26,7 @@ impl Replica {
                 cancelled: self.system.staging.cancelled.clone(),
                 rows: 0,
             }),
+            purges: self.purges(),
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
             is_changing_timers: self.is_changing_timers(),
@@ -84,6 +85,7 @@ impl Replica {
         };
         self.system.size = StateSize::new(&self.system, application.state_bytes());
         self.system.idempotency.seal(slot, self.system.steady_time());
+        self.system.advance_purge(&self.config);
         if !self.is_silent() {
             // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
             // others may drop them after the vote.

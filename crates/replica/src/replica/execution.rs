@@ -45,16 +45,19 @@ impl Replica {
             && let Some((slot, batch)) = self.decided.pop_front()
         {
             self.admit(slot, &batch);
+            self.stop_stream_after(slot);
         }
     }
 
-    fn admit(&mut self, slot: Slot, batch: &Batch) {
+    pub(super) fn admit(&mut self, slot: Slot, batch: &Batch) {
         let was_switching = self.system.staging.switches_after().is_some();
         let was_staged = self.system.staging.staged.is_some();
         self.conclude_before(slot);
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
-        if has_commands(batch, self.system.version) {
+        let has_commands = has_commands(batch, self.system.version);
+        let has_tasks = has_commands || was_staged || !self.system.confirmation.is_idle();
+        if has_commands {
             self.system.programs.note_command(slot);
         }
         let (mut members, mut commands, mut settled) = (Vec::new(), Commands::default(), Vec::new());
@@ -131,6 +134,9 @@ impl Replica {
         if self.lacks_state() {
             return;
         }
+        if has_tasks || begins_release || reverses.is_some() || self.system.purging.is_blank() {
+            self.system.note_change();
+        }
         let (time, seed) = (self.system.time, self.system.history);
         let Commands { commands, deadlines, readers, over_limit, lookups, .. } = commands;
         if self.system.version >= Version::V0_3_0 {
@@ -166,11 +172,12 @@ impl Replica {
         if self.system.version >= Version::V0_4_0 {
             self.on_timers_admitted(slot, &admitted.rules.timers);
         }
+        // A resting application ends the slot at once, and the archive then needs its batch.
+        self.admitted.push_back((slot, batch.clone()));
         self.begin_execution(admitted, batch.digest(), settled, lookups);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
         let ends_configuration = self.system.end_configuration(slot, &self.genesis);
         self.since_checkpoint += batch.bytes() as u64;
-        self.admitted.push_back((slot, batch.clone()));
         let config = &self.config;
         let is_due = slot.0.is_multiple_of(config.checkpoint_slots)
             || self.since_checkpoint >= config.checkpoint_bytes;
@@ -403,8 +410,9 @@ impl Replica {
 
     /// Applies the final outcomes of `slot`, and closes its block of replies.
     pub(super) fn end_slot(&mut self, slot: Slot, Report { outcomes, mut late, results }: Report) {
-        let Executing { batch, members, history, settled, stops, time, lookups, version, .. } =
-            self.executing.remove(&slot).expect("a slot ends once");
+        let Executing {
+            batch, members, history, settled, stops, time, agreed_time, lookups, version, ..
+        } = self.executing.remove(&slot).expect("a slot ends once");
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
         self.subscribers.note_exposed(&late);
@@ -421,6 +429,7 @@ impl Replica {
         let block = Block::close(members, questions).with(copies);
         self.system.end_slot(slot, &batch, &block.root());
         self.witness_slot(slot, &history, &results);
+        self.archive_slot(slot, agreed_time, history, &results);
         self.close_block(slot, block);
         self.end_cases(settled, history);
         // Peers would open a case, and its verdict would void the digests.

@@ -104,6 +104,7 @@ impl Replica {
             Order::Checkpoint(_) => false,
             // Its copies would fill the log while the migrations are reversed.
             Order::Reversal(_) if !self.system.confirmation.is_idle() => false,
+            Order::Purge(_) if !self.may_purge() => false,
             Order::Interruption(order) => self.needs_interruption(order),
             Order::Reconfigure(order) => {
                 (self.have_all_announced(order) || *periods >= PERIODS_FOR_KEYS)

@@ -12,6 +12,7 @@ mod doubt;
 mod quarantine;
 mod release;
 mod repairs;
+mod stopping;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -352,6 +353,10 @@ impl Confirmation {
     /// The last culprits, oldest first.
     pub fn faults(&self) -> impl Iterator<Item = &ProgramFault> {
         self.faults.iter().map(|(fault, _)| fault)
+    }
+
+    pub(crate) fn faults_mut(&mut self) -> impl Iterator<Item = &mut ProgramFault> {
+        self.faults.iter_mut().map(|(fault, _)| fault)
     }
 
     /// The slots of those culprits, each with its mistake.

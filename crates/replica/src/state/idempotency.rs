@@ -215,7 +215,7 @@ impl IdempotencyKeys {
             Finding::Free => return Resolution::Refused(Outcome::Refused(Refusal::Stale)),
             Finding::Full => return Resolution::Refused(Outcome::Fault(KEYS_FULL.into())),
             Finding::Recorded => match self.journal.get(&keyed.name).expect("only a checkpoint drops it") {
-                record if record.command == keyed.command => (record.about, record.outcome),
+                record if record.command == keyed.command => (record.about, record.into_outcome()),
                 _ => return reused(),
             },
             Finding::Attempt(of) => {
@@ -262,6 +262,17 @@ impl IdempotencyKeys {
         }
         by_span.into_values().for_each(|records| self.journal.append(slot, records));
         self.count_attempts();
+    }
+
+    /// The last checkpoint from which the journal has a key, or 0.
+    pub(crate) fn last_recorded(&self) -> Slot {
+        self.journal.last_slot()
+    }
+
+    /// Drops a batch of the replies that the checkpoints `after` one and `through` another have recorded. The
+    /// keys stay. Returns the checkpoint that it has reached.
+    pub(crate) fn purge(&mut self, after: Slot, through: Slot) -> Slot {
+        self.journal.purge(after, through)
     }
 
     fn count_attempts(&mut self) {

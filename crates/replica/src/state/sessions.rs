@@ -31,6 +31,9 @@ use crate::state::shared::Shared;
 /// Identifies a command among those of all clients.
 pub type Key = (ClientId, CommandId);
 
+/// The numbers of the commands whose outcomes each session has.
+pub(crate) type StoredReplies = Vec<(SessionId, Vec<RequestNumber>)>;
+
 /// All sessions of the service. They are part of the replicated state. A checkpoint clones them, which is
 /// cheap: a session is copied only when it changes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -213,6 +216,24 @@ impl Sessions {
     /// Whether a client may repeat a command whose outcome its session had no room for.
     pub fn lacks_outcome(&self, CommandId { session, number }: CommandId) -> bool {
         self.sessions.get(&session).is_some_and(|session| matches!(session.ended.get(&number), Some(None)))
+    }
+
+    /// It includes outcomes that had no room, since their sizes may differ between replicas until the log
+    /// corrects them.
+    pub(crate) fn stored_replies(&self) -> StoredReplies {
+        let used = self.iter().filter(|session| !session.ended.is_empty());
+        used.map(|session| (session.id, session.ended.keys().copied().collect())).collect()
+    }
+
+    /// Drops these outcomes. Their numbers stay, so no repeat runs.
+    pub(crate) fn purge(&mut self, replies: &StoredReplies) {
+        for (id, numbers) in replies {
+            let Some(session) = self.sessions.get_mut(id).map(Shared::change) else { continue };
+            for number in numbers {
+                let outcome = session.ended.get_mut(number).and_then(Option::take);
+                session.reply_bytes -= outcome.as_deref().map_or(0, bytes_of);
+            }
+        }
     }
 
     /// Notes that all slots up to `slot` have ended.

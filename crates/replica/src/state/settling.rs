@@ -219,6 +219,16 @@ pub enum FaultKind {
     State(Vec<Entry>),
 }
 
+impl FaultKind {
+    /// Leaves only the names of the collections.
+    pub(crate) fn drop_keys(&mut self) {
+        if let FaultKind::State(entries) = self {
+            entries.iter_mut().for_each(|entry| entry.key.clear());
+            entries.dedup();
+        }
+    }
+}
+
 /// Open cases and the last settled ones. Part of the replicated state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Settling {
@@ -245,6 +255,10 @@ impl Settling {
     /// The last faults of the program, oldest first.
     pub fn faults(&self) -> impl Iterator<Item = &ProgramFault> {
         self.faults.iter()
+    }
+
+    pub(crate) fn faults_mut(&mut self) -> impl Iterator<Item = &mut ProgramFault> {
+        self.faults.iter_mut()
     }
 
     /// Whether a replica begins no cases for now, since its results were wrong.

@@ -25,6 +25,7 @@ use crate::state::erasure::{Erasure, NextKey};
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::parked::Parked;
 use crate::state::programs::Programs;
+use crate::state::purging::{Need, Purging};
 use crate::state::resharing::ResharingState;
 use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
@@ -72,6 +73,7 @@ pub struct SystemState {
     pub confirmation: Confirmation,
     pub staging: Staging,
     pub web: Web,
+    pub purging: Purging,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -140,6 +142,11 @@ pub enum SystemCommand {
     } = 24,
     /// The author has fetched the keys of an OpenID provider.
     ProviderKeys(KeyReport) = 25,
+    /// The author needs a checkpoint for a [purge](crate::purging). `end` is as in a fill marker.
+    Purge {
+        end: Slot,
+        need: Need,
+    } = 26,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -177,6 +184,7 @@ impl SystemState {
             confirmation: Confirmation::default(),
             staging: Staging::default(),
             web: Web::default(),
+            purging: Purging::default(),
         }
     }
 
@@ -288,6 +296,10 @@ impl SystemState {
             SystemCommand::ProviderKeys(report) => {
                 self.web.report(*rules.group.keys.get(author.index())?, report, self.time, rules.group);
                 return None;
+            }
+            SystemCommand::Purge { end, need } => {
+                let config = self.configurations.current().config(genesis);
+                return self.grants_checkpoint(end, need, &config).then_some(Applied::Checkpoint);
             }
             SystemCommand::Repair { last } => {
                 self.adoption.withdraw(author);

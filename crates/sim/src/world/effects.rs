@@ -141,6 +141,7 @@ impl World {
             }
             Effect::ReadSnapshot { point, commands } => self.read_snapshot(machine, &point, commands),
             Effect::Swap(effect) => self.swap(machine, effect),
+            Effect::Archive(_) => unreachable!("no simulated replica is archived"),
             Effect::Measure => {
                 let growth = self.machines[machine].host.growth();
                 self.report_later(machine, 10, Event::Growth(growth));
@@ -215,6 +216,10 @@ impl World {
                 self.report_later(machine, 100, Event::Kept(certificate.checkpoint.slot));
             }
             Effect::Prune { .. } => {}
+            Effect::Erase(slot) => {
+                let files_left = self.machines[machine].disk.as_mut().map_or(0, |disk| disk.erase(slot));
+                self.report_later(machine, 100, Event::Erased { files_left: Some(files_left) });
+            }
             Effect::Report(observation) => self.on_report(machine, &observation),
         }
     }

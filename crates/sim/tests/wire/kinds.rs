@@ -59,7 +59,7 @@ kinds! { FromContact: Welcome Addresses;
 }
 kinds! { SystemCommand:
     Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit
-    Confirm Doubt Repair Adopt Staged ProviderKeys;
+    Confirm Doubt Repair Adopt Staged ProviderKeys Purge;
 }
 
 /// No match on it is exhaustive outside its crate. So its kinds are the tags beyond which its decoder reads.

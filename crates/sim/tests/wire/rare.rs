@@ -151,6 +151,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Repair { last: slot },
         SystemCommand::Adopt { last: slot },
         SystemCommand::Staged { order: 1, vote: StageVote::Switched(service.0) },
+        SystemCommand::Purge { end: Slot(8), need: smr_replica::purging::Need::Files },
         SystemCommand::ProviderKeys(KeyReport { issuer: "id".into(), fetched: at, keys: [].into() }),
         SystemCommand::Resized { last: slot },
         SystemCommand::Renew { issued: at },
@@ -188,6 +189,7 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
         .into(),
         PauseOrder::sign(key, service, 2, PauseAction::Resume, "put".into()).into(),
         SetTime::sign(key, service, 3, smr_wire::Timestamp(7)).into(),
+        smr_replica::PurgeOrder::sign(key, service, 4).into(),
         Adopt::sign(key, service, 1, ReplicaId(1), Timestamp(7)).into(),
         Stage::sign(
             key,

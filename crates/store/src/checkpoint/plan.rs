@@ -9,6 +9,8 @@
 //! chunks of an abandoned file are in the caller's memory, so nothing is read.
 //! An urgent checkpoint abandons only those that exceed [`URGENT_SLACK`] times that limit.
 
+use std::collections::BTreeSet;
+
 use super::chunk_file::{FileRef, INDEX_ENTRY_BYTES, IndexEntry};
 use super::{ChunkName, Chunks};
 use crate::config::CHUNK_FILES_ADDED_MAX;
@@ -175,6 +177,33 @@ impl Plan {
         self.sparse = left_behind(&uses, added, files_max, 1);
         let left = left_behind(&uses, added, files_max, URGENT_SLACK);
         self.leave(|file| left[file as usize]);
+    }
+
+    /// After [`Plan::compact`], also abandons `suspects` with dead chunks, until their live ones have
+    /// `bytes`. Returns the suspects without dead chunks.
+    pub(super) fn erase(&mut self, suspects: &BTreeSet<u64>, mut bytes: u64) -> Vec<u64> {
+        let mut cleared = Vec::new();
+        if suspects.is_empty() {
+            return cleared;
+        }
+        let mut live = vec![(0, 0); self.files.len()];
+        for (entry, _) in self.entries.iter().zip(&self.used).filter(|(_, used)| **used) {
+            if let Some((chunks, live_bytes)) = live.get_mut(entry.file as usize) {
+                *chunks += 1;
+                *live_bytes += u64::from(entry.bytes);
+            }
+        }
+        let files = self.files.iter().zip(live).zip(&mut self.sparse);
+        for ((file, (chunks, live_bytes)), is_sparse) in
+            files.filter(|((file, _), _)| suspects.contains(&file.number))
+        {
+            if chunks == file.chunks {
+                cleared.push(file.number);
+            } else if bytes > 0 {
+                (*is_sparse, bytes) = (true, bytes.saturating_sub(live_bytes));
+            }
+        }
+        cleared
     }
 
     /// Lets the chunks that only compaction would still write stay in their files.

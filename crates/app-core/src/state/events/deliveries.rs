@@ -120,6 +120,13 @@ impl Log<'_> {
         }
     }
 
+    /// The reason of a failed attempt may quote its event.
+    pub(super) fn forget_trimmed_delivery(&mut self, name: &str) {
+        if let Ok(consumer) = self.consumer(name) {
+            self.remove_numbered(DELIVERY, name, consumer.acknowledged + 1..=self.head.trimmed.number);
+        }
+    }
+
     fn hold(&mut self, name: &str, worker: u64, lease_ms: u64, now: Timestamp) -> Result<Lease, StreamError> {
         let before = self.find_consumer(name)?;
         let lease = self.claim(name, worker, lease_ms, now)?;

@@ -22,7 +22,7 @@ use super::progress::{Consumer, Delivery, Holder};
 use crate::state::tree::Tree;
 
 /// No text begins with it, so tools recognise the entries of a stream without its program.
-const PREFIX: u8 = 0xfe;
+pub(super) const PREFIX: u8 = 0xfe;
 
 pub(super) const ASIDE: u8 = b'a';
 pub(super) const CONSUMER: u8 = b'c';
@@ -40,7 +40,7 @@ const TRIM_BYTES_MAX: u64 = 256 << 10;
 
 pub(crate) struct Log<'a> {
     pub(super) tree: &'a mut Tree,
-    options: StreamOptions,
+    pub(super) options: StreamOptions,
     pub(super) head: Head,
 }
 
@@ -91,11 +91,11 @@ impl<'a> Log<'a> {
 
     /// If the `wanted` bytes need a trim, it leaves `goal` bytes.
     fn room(&self, wanted: u64, goal: u64) -> Option<Room> {
-        let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
+        let bytes_max = self.options.bytes_max;
         let mut bytes = self.head.bytes + wanted;
         let mut trimmed = self.head.trimmed.number;
         if bytes > bytes_max {
-            let free = if awaits_consumers { self.acknowledged_by_all() } else { u64::MAX };
+            let free = self.last_trimmable();
             for (cursor, record) in self.events_after(trimmed) {
                 if bytes <= goal || cursor.number > free {
                     break;
@@ -111,20 +111,33 @@ impl<'a> Log<'a> {
         Room(trimmed): Room,
         records: impl Iterator<Item = Record>,
     ) -> Vec<Appended> {
-        while self.head.trimmed.number < trimmed {
-            let (cursor, record) = self.event(self.head.trimmed.number + 1).expect("it has room");
-            self.tree.remove(&event_key(cursor.number));
-            self.head.bytes -= size(&record);
-            self.head.trimmed = cursor;
-        }
+        self.trim(trimmed);
         let appended = records.map(|record| {
             let previous = self.head.last.slot;
             self.add(&record);
             Appended { number: self.head.last.number, previous, record }
         });
         let appended = appended.collect();
-        self.tree.set(&HEAD, &encode(&self.head));
+        self.store_head();
         appended
+    }
+
+    pub(super) fn last_trimmable(&self) -> u64 {
+        if self.options.awaits_consumers { self.acknowledged_by_all() } else { u64::MAX }
+    }
+
+    /// Removes the events up to the number `trimmed`. The caller stores the head.
+    pub(super) fn trim(&mut self, trimmed: u64) {
+        while self.head.trimmed.number < trimmed {
+            let (cursor, record) = self.event(self.head.trimmed.number + 1).expect("the caller has read it");
+            self.tree.remove(&event_key(cursor.number));
+            self.head.bytes -= size(&record);
+            self.head.trimmed = cursor;
+        }
+    }
+
+    pub(super) fn store_head(&mut self) {
+        self.tree.set(&HEAD, &encode(&self.head));
     }
 
     pub(super) fn read(&self, start: Start, room: usize) -> Result<Page, StreamError> {
@@ -155,7 +168,7 @@ impl<'a> Log<'a> {
         }
         self.head.last = self.position(kept).unwrap_or(self.head.last);
         records.iter().for_each(|record| self.add(record));
-        self.tree.set(&HEAD, &encode(&self.head));
+        self.store_head();
     }
 
     fn check(&self, cursor: Cursor) -> Result<Cursor, StreamError> {
@@ -186,7 +199,7 @@ impl<'a> Log<'a> {
         self.tree.from(Bound::Included(start)).take_while(move |(key, _)| key.starts_with(&prefix))
     }
 
-    fn events_after(&self, number: u64) -> impl Iterator<Item = (Cursor, Record)> {
+    pub(super) fn events_after(&self, number: u64) -> impl Iterator<Item = (Cursor, Record)> {
         (number + 1..)
             .zip(self.entries(&event_key(number + 1), 2))
             .map(|(number, (_, value))| event(number, value))
@@ -231,7 +244,7 @@ pub fn is_event_key(key: &[u8]) -> bool {
     number_in(key).is_some()
 }
 
-fn number_in(key: &[u8]) -> Option<u64> {
+pub(super) fn number_in(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[PREFIX, EVENT])?.try_into().ok()?))
 }
 

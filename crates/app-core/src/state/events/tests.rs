@@ -153,3 +153,36 @@ fn a_correction_gives_all_replicas_the_same_entries_also_after_trimming() {
     correct(&other, None);
     assert_eq!(read(&other, Start::Oldest).unwrap().records[1], Record { value: None, ..record(2) });
 }
+
+/// Three events of the time 7. The consumer has set the first aside, and has not seen the others.
+fn aging(options: StreamOptions) -> Arc<Shared> {
+    let stream = stream(options.age_max(Duration::from_secs(5)));
+    append(&stream, 1..=3);
+    consume(&stream, "mail", 0, claim(1)).unwrap();
+    consume(&stream, "mail", 0, acknowledge(1, 1, 1, Some("bad"))).unwrap();
+    stream
+}
+
+/// The numbers of events and of copies that are left at `now`, and the next expiry.
+fn left_at(stream: &Shared, now: u64) -> (usize, u32, Option<Timestamp>) {
+    stream.with(|log| log.expire(Timestamp(now)));
+    let events = read(stream, Start::Oldest).unwrap().records.len();
+    stream.with(|log| (events, log.statuses("s")[0].aside, log.next_expiry()))
+}
+
+#[test]
+fn events_and_their_copies_expire_in_the_second_after_their_greatest_age() {
+    let stream = aging(StreamOptions::new());
+    assert_eq!(left_at(&stream, 5999), (3, 1, Some(Timestamp(6000))));
+    assert_eq!(left_at(&stream, 6000), (0, 0, None));
+    assert_eq!(read(&stream, Start::After(cursor(1..=3))).unwrap().last, 3);
+    assert!(StreamOptions::new().age_max(Duration::from_millis(999)).check().is_err());
+}
+
+#[test]
+fn an_event_that_awaits_a_consumer_outlasts_its_greatest_age() {
+    let stream = aging(StreamOptions::new().until_acknowledged());
+    assert_eq!(left_at(&stream, 6000), (2, 1, None));
+    consume(&stream, "mail", 0, acknowledge(1, 1, 3, None)).unwrap();
+    assert_eq!(left_at(&stream, 6000), (0, 1, None));
+}

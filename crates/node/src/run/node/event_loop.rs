@@ -36,7 +36,9 @@ use crate::run::peers::Peers;
 use crate::runtime::{Control, Published, Queues, Runtime, Standing};
 use crate::store::from_snapshot::write_dump;
 use crate::store::keeper::Keeper;
+use crate::store::leftovers;
 use crate::store::recovery::{DiskError, Unnamed};
+use crate::store::tail::{Excerpt, Query, Tail};
 use crate::trusted::stall::Silence;
 use crate::trusted::{Lost, TrustedCore};
 
@@ -57,6 +59,9 @@ const HELD_MAX: usize = 4096;
 /// How long a primary that is stopping waits for its successor. Without one, the others would have to
 /// find out that it is gone.
 const HAND_OVER: Duration = Duration::from_millis(500);
+
+/// How long a replica that exits waits for the archiver to take its last slots.
+const TAIL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The event loop of a replica.
 pub(super) struct EventLoop {
@@ -82,6 +87,7 @@ pub(super) struct EventLoop {
     /// Holds effects until the promises before them are on disk.
     pub(super) gate: Gate,
     pub(super) timers: Timers,
+    pub(super) tail: Tail,
     /// Questions of peers that wait for an answer.
     pub(super) questions: Questions<Waiting>,
     /// The peer whose question is being answered, and the budget that pays for it. Every message to that peer
@@ -102,6 +108,7 @@ impl EventLoop {
     /// Runs until the replica is stopped, or the trusted core or the disk fails. A replica without them would
     /// only delay the others.
     pub(super) async fn run(mut self, mut queues: Queues, mut ends: Ends) -> Result<(), Ended> {
+        self.replica.set_archived(self.tail.is_leased());
         self.step(Event::Start);
         self.step(Event::Adapt(self.runtime.local.settings()));
         let mut turn = Vec::new();
@@ -123,7 +130,7 @@ impl EventLoop {
             Err(why) if why.replacement(&self.runtime.addresses.dir).is_none() => {
                 error!(%why, "this replica ends");
             }
-            _ => {}
+            _ => self.hand_out_tail(&mut queues.control).await,
         }
         let finished = self.replica.finished();
         // The threads of the store write everything in their queue before they end.
@@ -138,6 +145,28 @@ impl EventLoop {
             warn!(%error, "cannot write the file that lets another program continue from this state; it executes the last commands again");
         }
         end
+    }
+
+    /// A stop or a release ends all processes at once, and their tails with them.
+    async fn hand_out_tail(&mut self, control: &mut mpsc::Receiver<Control>) {
+        let deadline = Instant::now() + TAIL_TIMEOUT;
+        while self.tail.is_awaited(Instant::now())
+            && let Ok(Some(asked)) = tokio::time::timeout_at(deadline, control.recv()).await
+        {
+            match asked {
+                Control::Tail(query, reply) => {
+                    drop(reply.send(Excerpt { is_urgent: true, ..self.excerpt(query) }));
+                }
+                // The archiver asks for it on the same connection.
+                Control::Status(reply) => drop(reply.send(self.standing())),
+                _ => {}
+            }
+        }
+    }
+
+    fn excerpt(&mut self, query: Query) -> Excerpt {
+        self.replica.set_archived(true);
+        self.tail.answer(query, self.replica.last_ended(), Instant::now())
     }
 
     /// Checks that the replica can continue. Names the incarnation of the store once the replica is
@@ -174,6 +203,8 @@ impl EventLoop {
         while let Some(timer) = self.timers.due(now) {
             if timer == smr_replica::Timer::Repeat {
                 allocator::return_free_memory();
+                self.tail.expire(now);
+                self.replica.set_archived(self.tail.is_leased());
                 self.execution.tick_threads(now);
                 self.readers.tick(self.execution.host(), self.replica.config(), now);
                 self.timer_delay.look(now, clock(), self.execution.host().timers().due);
@@ -223,6 +254,7 @@ impl EventLoop {
                 Control::Certified(slot, reply) => {
                     let _ = reply.send((self.replica.marked(), self.replica.certified(slot)));
                 }
+                Control::Tail(query, reply) => drop(reply.send(self.excerpt(query))),
                 Control::Dump(reply) => {
                     let _ = reply.send(self.dump().await);
                 }
@@ -492,6 +524,7 @@ impl EventLoop {
                 let results = self.runtime.sources.results.clone();
                 self.key_fetches.start(&issuer, private_hosts, move |keys| results.put(keys));
             }
+            Effect::Archive(ended) => self.tail.push(*ended),
             Effect::Measure => {
                 self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));
             }
@@ -553,6 +586,14 @@ impl EventLoop {
             Effect::Persist(_) | Effect::Prune { .. } => {}
             Effect::Keep { certificate, .. } => {
                 self.runtime.sources.results.put(Event::Kept(certificate.checkpoint.slot));
+            }
+            Effect::Erase(slot) => {
+                let (dir, results) = (&self.runtime.addresses.dir, &self.runtime.sources.results);
+                match &self.disk {
+                    Some(disk) => disk.erase(slot, dir.clone(), results.clone()),
+                    // Another thread could delete a dump that is being written.
+                    None => results.put(await_disk(|| leftovers::erase(dir, leftovers::OF_DUMPS, slot))),
+                }
             }
             Effect::Report(observation) => {
                 if let Observation::Aborted(_) = observation {

@@ -12,7 +12,8 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, Section};
 use smr_crypto::Digest;
 use smr_wire::client::CommandId;
-use smr_wire::{Outcome, Slot, Timestamp};
+use smr_wire::idempotency::KEY_PURGED;
+use smr_wire::{Outcome, Refusal, Slot, Timestamp};
 
 use super::usage::Usage;
 use super::{KEY_BYTES, Name};
@@ -22,6 +23,12 @@ use crate::state::sessions::bytes_of;
 /// Most records of a segment. The limit is no size, because replies may differ between replicas until the log
 /// corrects them. A larger value makes fewer sections, and a correction encodes more.
 const SEGMENT_RECORDS_MAX: usize = 4096;
+
+/// Records after which a batch of a purge ends. The event loop waits for it.
+const PURGE_RECORDS: usize = 4 * SEGMENT_RECORDS_MAX;
+
+/// Stands for a purged reply, and takes no room. No command that has run has a refusal as its outcome.
+const PURGED: Outcome = Outcome::Refused(Refusal::Stale);
 
 /// Bytes before the first record of a segment: the number of chunks, the slot, the number of records.
 const HEADER_BYTES: usize = 4 + 8 + 4;
@@ -112,13 +119,27 @@ impl Journal {
             let mut records = segment.records();
             let Some(record) = records.iter_mut().find(|record| record.about == about) else { continue };
             record.outcome = Some(outcome.clone());
-            let before = std::mem::replace(segment, Segment::encode(segment.slot, &records));
-            if let Some(index) = self.index.get_mut() {
-                index.remove(&before);
-                index.add(segment, &records);
-            }
-            return;
+            return replace(segment, &records, self.index.get_mut());
         }
+    }
+
+    /// See [`super::IdempotencyKeys::purge`]. A batch ends only between two checkpoints.
+    pub(super) fn purge(&mut self, after: Slot, through: Slot) -> Slot {
+        let (mut reached, mut count) = (after, 0);
+        for segment in self.segments.iter_mut().filter(|it| after < it.slot && it.slot <= through) {
+            if count >= PURGE_RECORDS && segment.slot > reached {
+                return reached;
+            }
+            let mut records = segment.records();
+            records.iter_mut().for_each(|record| record.outcome = Some(PURGED));
+            replace(segment, &records, self.index.get_mut());
+            (reached, count) = (segment.slot, count + records.len());
+        }
+        through
+    }
+
+    pub(super) fn last_slot(&self) -> Slot {
+        self.segments.last().map(|segment| segment.slot).unwrap_or_default()
     }
 
     pub(super) fn segments(&self) -> u64 {
@@ -170,6 +191,11 @@ impl PartialEq for Journal {
 impl Eq for Journal {}
 
 impl Record {
+    pub(super) fn into_outcome(self) -> Option<Outcome> {
+        self.outcome
+            .map(|outcome| if outcome == PURGED { Outcome::Fault(KEY_PURGED.into()) } else { outcome })
+    }
+
     fn bytes(&self) -> u64 {
         KEY_BYTES + self.outcome.as_ref().map_or(0, bytes_of)
     }
@@ -222,6 +248,14 @@ impl Index {
                 self.places.remove(&record.name);
             }
         }
+    }
+}
+
+fn replace(segment: &mut Arc<Segment>, records: &[Record], index: Option<&mut Index>) {
+    let before = std::mem::replace(segment, Segment::encode(segment.slot, records));
+    if let Some(index) = index {
+        index.remove(&before);
+        index.add(segment, records);
     }
 }
 

@@ -32,7 +32,8 @@ impl BorshSerialize for SystemState {
             (&settling.waits, self.commands).serialize(writer)?;
         }
         if *version >= Version::V0_4_0 {
-            (&self.timers, &self.confirmation, &self.adoption, &self.staging, &self.web).serialize(writer)?;
+            (&self.timers, &self.confirmation, &self.adoption, &self.staging, &self.web, &self.purging)
+                .serialize(writer)?;
         }
         Ok(())
     }
@@ -58,7 +59,7 @@ impl SystemState {
         if version >= Version::V0_3_0 {
             (settling.waits, commands) = read(bytes)?;
         }
-        let (timers, confirmation, adoption, staging, web) =
+        let (timers, confirmation, adoption, staging, web, purging) =
             if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
@@ -89,6 +90,7 @@ impl SystemState {
             confirmation,
             staging,
             web,
+            purging,
         })
     }
 }

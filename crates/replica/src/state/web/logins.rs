@@ -112,6 +112,10 @@ impl Logins {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pages.is_empty()
+    }
+
     pub(super) fn count(&self) -> u64 {
         self.index().by_key.len() as u64
     }

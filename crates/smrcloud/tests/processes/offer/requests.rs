@@ -25,6 +25,7 @@ async fn commands_answer_alike_at_an_offer_and_an_operation_that_hangs_is_cancel
         "rejuvenate shop --every 7d",
         "apply shop.toml --withdraw",
         "refresh shop",
+        "purge shop --rescued",
     ] {
         let [here, there] = both(command);
         assert_eq!(here.lines().last(), there.lines().last(), "{command}");

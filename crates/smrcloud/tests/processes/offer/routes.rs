@@ -16,8 +16,10 @@ fn least_role(line: &str) -> &'static str {
         _ if has(&["backup", "/stop", "/restore", "/rescue", "/tokens", "/audit", "/data", "DELETE"]) => {
             "own"
         }
-        _ if has(&["/timers", "/inspect", "/pause", "/resume", "/set-time", "/cancel"]) => "own",
-        _ if has(&["/clients", "/admit", "/webhooks", "/issue-key", "/unblock-user"]) => "own",
+        _ if has(&["/timers", "/inspect", "/pause", "/resume", "/set-time", "/purge", "/cancel"]) => "own",
+        _ if has(&["/grant-import", "/clients", "/admit", "/webhooks", "/issue-key", "/unblock-user"]) => {
+            "own"
+        }
         _ if has(&["/logs", "/commands", "/submission", "POST", "PUT"]) => "deploy",
         _ => "view",
     }
@@ -74,7 +76,7 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             .keys()
             .map(move |method| format!("{} {path}", method.to_uppercase()))
     }));
-    assert_eq!(lines.len(), 63);
+    assert_eq!(lines.len(), 68);
     let filled = |line: &str, service: &str, [id, token]: [&Value; 2]| {
         let line =
             line.replace("{service}", service).replace("{customer}", "absent").replace("{place}", "absent");
@@ -91,7 +93,8 @@ async fn every_route_needs_its_role_and_shows_nothing_of_another_customer() {
             smr_crypto::IdentityKey::from_seed(&[1; 32]).public()
         ),
         Some("revoke-user" | "unblock-user") => r#"-d '{"user":{"subject":"a"}}'"#.to_owned(),
-        Some("admit" | "revoke-key") => format!(r#"-d '{{"key":"{:064}"}}'"#, 0),
+        Some("restore-archive") => r#"-d '{"archive":1}'"#.to_owned(),
+        Some("grant-import" | "admit" | "revoke-key") => format!(r#"-d '{{"key":"{:064}"}}'"#, 0),
         Some("call") => r#"-d '{"command":"size"}'"#.to_owned(),
         _ => String::new(),
     };
@@ -183,6 +186,9 @@ fn a_change_of_a_restored_copy_does_not_name_the_original() {
     scene.kv("ann", "shop", "faults = 0");
     scene.run("ann", "backup shop shop.backup");
     scene.run("ann", "restore shop.backup --name copy");
+    let kept = scene.json("ann", "backups");
+    assert_eq!(scene.json("ann", "export copy --output copy.sql")["name"], "copy");
+    assert_eq!(scene.json("ann", "backups"), kept);
     assert_eq!(scene.json("ann", "apply copy --dry-run")["name"], "copy");
     let submission = scene.ask(&ann, "GET /v1/services/copy/submission", "").body;
     assert!(!submission["description"].as_str().expect("a description").contains("shop"), "{submission}");

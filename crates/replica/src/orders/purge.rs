@@ -1,0 +1,37 @@
+//! The order to [purge](crate::purging) at once.
+
+use super::Kind;
+use crate::genesis::Genesis;
+use crate::parameters::version::Version;
+use crate::signed::signed;
+use crate::state::system::{Applied, SystemState};
+
+signed! {
+    tag = "SMRCLOUD-PURGE-ORDER-V1";
+    /// Erases the copies of all that was deleted before the slot with this order.
+    #[derive(Copy)]
+    pub struct PurgeOrder {
+        /// From the same sequence as that of a [`TimerOrder`](crate::TimerOrder).
+        pub number: u32,
+    }
+}
+
+impl Kind for PurgeOrder {
+    fn since(&self) -> Version {
+        Version::V0_4_0
+    }
+
+    fn is_obsolete(&self, state: &SystemState) -> bool {
+        self.number <= state.timers.order
+    }
+
+    fn apply(&self, state: &mut SystemState, genesis: &Genesis) -> Option<Applied> {
+        (state.timers.order, state.timers.order_digest) = (self.number, self.digest(genesis.service()));
+        state.purging.order = self.number;
+        Some(Applied::Checkpoint)
+    }
+
+    fn number(&self) -> u32 {
+        self.number
+    }
+}
