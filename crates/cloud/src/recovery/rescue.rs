@@ -36,6 +36,7 @@ use smr_text::replicas::names;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, ServiceId, Slot};
 
+pub(super) use self::execution::exit_reason;
 use self::fetching::Directories;
 use self::judgement::{Judgement, Remains, Size, judge};
 use self::reading::Stores;

@@ -168,7 +168,8 @@ fn deliveries_max(earlier: &Record) -> usize {
 /// Names the backup, the places and the program.
 fn request(backup: &Backup, blueprint: &Blueprint, options: &DeployOptions) -> Digest {
     let packs = Vec::from_iter(options.program.packs().iter().map(|pack| digest(pack).ok()));
-    let arguments = (&backup.contents, &blueprint.places, &blueprint.application, packs);
+    let arguments =
+        (&backup.contents, backup.system.history, &blueprint.places, &blueprint.application, packs);
     Digest::of_value("SMRCLOUD-RESTORE-REQUEST-V1", &serde_json::to_string(&arguments).expect("plain data"))
 }
 

@@ -8,8 +8,12 @@
 //!
 //! The pure replica executes the slots, so sessions and system commands count as in the service. Its messages
 //! go nowhere. The keys in the directory KEYS only show which member it is.
+//!
+//! The log of an archive can have any length, so `program replay DIR stream` gets it in a [`conversation`].
 
+pub mod conversation;
 mod run;
+mod stream;
 
 use std::error::Error;
 use std::ffi::OsString;
@@ -32,13 +36,14 @@ use smr_replica::witness::Difference;
 use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Scheduling, Snapshot};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use self::run::{Ending, Run};
+use self::run::{Ending, Run, copy_of};
 use crate::dir::identity::Identity;
 use crate::dir::initial_state;
 use crate::dir::members;
 use crate::dir::program;
 use crate::process::core_dumps;
 use crate::process::rehearsal::{FAILED, USAGE, ended};
+use crate::process::replacement;
 use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::run::applications::Applications;
 use crate::store::from_snapshot::{create, keep};
@@ -191,15 +196,17 @@ pub fn result(dir: &Path, genesis: &Genesis) -> Result<Option<(CheckpointCertifi
 /// otherwise writes the reason to standard error.
 pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applications) -> ExitCode {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
-    let [dir, me, keys] = &arguments[..] else {
-        return ended(USAGE, "name the directory of a draft, a replica and the directory of its keys");
-    };
-    let Some(me) = me.to_str().and_then(|me| me.parse().ok()).map(ReplicaId) else {
-        return ended(USAGE, "a replica is a number");
-    };
     // The memory contains the data of clients.
     let _ = core_dumps::forbid();
-    match replay(Path::new(dir), me, Path::new(keys), applications) {
+    let replayed = match &arguments[..] {
+        [dir, form] if form == conversation::STREAM => stream::replay(Path::new(dir), applications),
+        [dir, me, keys] => match me.to_str().and_then(|me| me.parse().ok()) {
+            Some(me) => replay(Path::new(dir), ReplicaId(me), Path::new(keys), applications),
+            None => return ended(USAGE, "a replica is a number"),
+        },
+        _ => return ended(USAGE, "name the directory of a draft, a replica and the directory of its keys"),
+    };
+    match replayed {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => ended(if why.is::<Differs>() { DIFFERS } else { FAILED }, &why.to_string()),
     }
@@ -245,6 +252,10 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
             .finish(answered)?
         {
             Ending::State(slot, snapshot) => break (slot, snapshot),
+            // That program executes the same draft.
+            Ending::OtherProgram(builds) => {
+                return Err(replacement::exec(copy_of(&builds)?, std::env::args_os().skip(1)).into());
+            }
             Ending::Endless(endless) => {
                 write_note(&dir.join(ENDLESS_FILE), &endless)?;
                 offline.void_from = endless.slot;

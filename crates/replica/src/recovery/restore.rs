@@ -70,6 +70,25 @@ pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Tim
     system
 }
 
+/// Ends all that was under way in a state from a point in time, so that the restored service adds nothing by
+/// itself. Returns the number of commands that were ordered, but had not run.
+pub fn drop_unfinished(system: &mut SystemState) -> usize {
+    let refused = system.confirmation.refuse_carried();
+    if system.confirmation.ends_release() {
+        system.programs.cancel(system.slot);
+    }
+    system.staging.cancel(Cancellation::Interrupted);
+    refused
+}
+
+/// A `replayed` state with the members and key shares of its `base`. Only their keys are at hand, and all
+/// shares belong to one service key.
+#[must_use]
+pub fn with_members_of(base: SystemState, replayed: SystemState) -> SystemState {
+    let SystemState { configurations, ceremony, attempt, key, endpoints, resharing, erasure, .. } = base;
+    SystemState { configurations, ceremony, attempt, key, endpoints, resharing, erasure, ..replayed }
+}
+
 /// The snapshot of a state that the administrator has computed, certified with the identity keys of its
 /// members. The caller gives at least n-f `keys`, in the order of the members.
 pub fn certified<'a>(
@@ -91,11 +110,13 @@ pub fn certified<'a>(
 mod tests {
     use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
     use smr_consensus::ProtocolName;
-    use smr_wire::{ConfigurationNumber, SessionId};
+    use smr_wire::client::CommandId;
+    use smr_wire::{ClientId, ConfigurationNumber, SessionId};
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, genesis_at, key};
     use crate::state::configuration::tests::readmission;
+    use crate::state::confirmation::{Command, Work};
     use crate::{Order, TimerOrder};
 
     const MADE: Timestamp = Timestamp(1_800_000_000_000);
@@ -149,6 +170,27 @@ mod tests {
             let size = crate::state::state_size::StateSize::new(&system, 0);
             assert_eq!(snapshot.read(&genesis).expect("a state").0, SystemState { size, ..system });
         }
+    }
+
+    #[test]
+    fn neither_a_carried_command_nor_an_unconfirmed_release_outlasts_the_point_of_a_restore() {
+        let mut system = SystemState::new(&genesis_at(Version::LATEST, ProtocolName::Pbft, 1));
+        let ([old, new], caller) = ([1, 2].map(|build| vec![Digest([build; 32])]), ClientId(key(7).public()));
+        system.programs.swap(old.clone(), Slot(1));
+        system.programs.swap(new, Slot(2));
+        system.confirmation.is_release_tentative = true;
+        system.confirmation.push(Work::Release);
+        let key = (caller, CommandId::opening(1));
+        system.confirmation.push(Work::Command(Command {
+            key,
+            caller,
+            bytes: Default::default(),
+            deadline: None,
+            is_reader: false,
+        }));
+        assert_eq!(drop_unfinished(&mut system), 1);
+        assert!(matches!(Vec::from_iter(system.confirmation.carried())[..], [Work::Refused { .. }]));
+        assert_eq!(system.programs.last().unwrap().builds, old);
     }
 
     #[test]

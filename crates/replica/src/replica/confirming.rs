@@ -7,6 +7,7 @@
 //!                                          \--aborted--> a new host restores the last confirmed state
 //! ```
 
+mod foresight;
 mod outvoted;
 mod results;
 mod starting;

@@ -1,4 +1,7 @@
-//! A replica that executes a stored log without its peers, for a rescue or a comparison of programs.
+//! A replica that executes a stored log without its peers, for a rescue, a restore to a point in time, or a
+//! comparison of programs.
+
+pub(super) mod stream;
 
 use smr_wire::Slot;
 

@@ -10,6 +10,7 @@ use smr_admin::operations::down::{Down, unreached};
 use smr_admin::{Answer, Mode, Operation, Service, Unfollowed};
 use smr_app::builtin;
 use smr_cloud::losses::at_restart;
+use smr_cloud::point_in_time::Reached;
 use smr_cloud::problem::rescued_without;
 use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::releases::{DryRun, checked_note};
@@ -223,8 +224,24 @@ pub(super) async fn run(
     allows_less: bool,
     output: Output,
 ) -> Result<ExitCode, Trouble> {
+    run_restored(blueprint, planned, options, allows_less, None, output).await
+}
+
+/// As [`run`], with the point of an archive that the result names.
+pub(super) async fn run_restored(
+    blueprint: &Blueprint,
+    planned: Option<Planned>,
+    options: &DeployOptions,
+    allows_less: bool,
+    restored: Option<Reached>,
+    output: Output,
+) -> Result<ExitCode, Trouble> {
     let (home, provider) = (services::home()?, super::transfer_words::places(output)?);
     let before = home.service(&blueprint.name).record().ok().flatten();
+    // A store that is out of reach must not prevent a restore.
+    if planned.is_some() {
+        super::archiver::check_new(&home.service(&blueprint.name), blueprint, before.as_ref())?;
+    }
     let options = &with_variables(options, blueprint, before.as_ref())?;
     at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
     older_supervisor::replace(&home, &home.service(&blueprint.name), &options.machine.tpm, output)?;
@@ -244,13 +261,14 @@ pub(super) async fn run(
         reporting_waits(on_wait, apply.perform(&Service { follower: &terminal, ..service })).await?;
     deployed.warnings().into_iter().for_each(|warning| terminal.warn(warning));
     let mut log = terminal.log.into_inner();
+    super::archiver::follow(&dir, before.as_ref(), output);
     if let Some(before) = &before {
         follow_variables(before, &dir, options, output)?;
     }
     if options.is_supervised && !supervise::runs(&dir)? {
         supervise::start(&dir, home.path(), &options.machine.tpm)?;
     }
-    if blueprint.backup_schedule().is_some()
+    if (blueprint.backup_schedule().is_some() || blueprint.archive().is_some())
         && options.lifetime == Lifetime::Detached
         && !supervise::runs(&dir)?
     {
@@ -264,7 +282,7 @@ pub(super) async fn run(
     predicted.iter().for_each(|text| log.progress(&fitted(text)));
     overload.iter().for_each(|warning| output.warning(warning));
     let self_test = SelfTest::run(&dir, &deployed.descriptor, &stop).await;
-    let ready = Ready { deployed: &deployed, verified: self_test.is_verified() };
+    let ready = Ready { deployed: &deployed, verified: self_test.is_verified(), restored };
     // A service that ran before, with this program, does not end with this command.
     if options.lifetime == Lifetime::Detached || (deployed.started == 0 && !deployed.is_swapped) {
         let runs = || format!("{0} is up; `smrcloud status {0}` shows its state", blueprint.name);
@@ -339,6 +357,8 @@ struct Ready<'a> {
     deployed: &'a Deployed,
     /// Whether a client has received an answer, and verified it with the service key.
     verified: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restored: Option<Reached>,
 }
 
 /// Events of this command, a line each. The supervisor adds its own.

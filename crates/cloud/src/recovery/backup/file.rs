@@ -10,6 +10,9 @@
 //! The digest finds damage. The state is also checked against its certificate, which n-f replicas signed.
 //! The file is written and read in one pass, so it may be a pipe.
 
+pub(crate) mod indexed;
+mod replayed;
+
 use std::error::Error;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -17,7 +20,8 @@ use std::path::{Path, PathBuf};
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
-use smr_crypto::Digest;
+use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_crypto::{Digest, merkle};
 use smr_os::files::FileError;
 use smr_replica::initial_state::InitialState;
 use smr_replica::message::Offer;
@@ -28,7 +32,7 @@ use smr_wire::Timestamp;
 use zeroize::Zeroizing;
 
 use super::keys::{Encrypted, KeyError};
-use super::program::{Build, unnamed_file};
+use super::program::{Build, restoring_dir, unnamed_file};
 use super::source::is_certified;
 use crate::state::record::Record;
 use crate::state::service::Home;
@@ -61,7 +65,7 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    pub(super) fn new(made: Timestamp, record: &Record) -> Contents {
+    pub(crate) fn new(made: Timestamp, record: &Record) -> Contents {
         let mut record = record.clone();
         record.disown_processes();
         record.end_recovery();
@@ -208,6 +212,17 @@ pub struct Backup {
 }
 
 impl Backup {
+    pub(crate) fn new(
+        contents: Contents,
+        keys: Option<Encrypted>,
+        genesis: Genesis,
+        (system, application): (SystemState, Vec<Chunk>),
+    ) -> io::Result<Backup> {
+        let continued = crate::recovery::after_loss(&contents.record.blueprint.application, &application);
+        let initial = InitialState::of_checkpoint(&continued.map_err(wrong)?).map_err(wrong)?;
+        Ok(Backup { contents, keys, genesis, system, application, initial })
+    }
+
     /// Reads the backup in `file`, which the user knows as `path`. Its program is only verified.
     ///
     /// # Errors
@@ -238,7 +253,7 @@ impl Backup {
         file: impl Read,
         home: &Home,
     ) -> Result<(Backup, Vec<Build>), BadBackup> {
-        Backup::read_into(path, file, Some(&home.path().join("restoring")), u64::MAX)
+        Backup::read_into(path, file, Some(&restoring_dir(home)), u64::MAX)
     }
 
     fn read_into(
@@ -249,14 +264,7 @@ impl Backup {
     ) -> Result<(Backup, Vec<Build>), BadBackup> {
         let mut file = Digesting::new(BufReader::new(file));
         let form = read_form(path, &mut file)?;
-        let damaged = |what| BadBackup::Damaged { path: path.to_owned(), what };
-        read(file, form, dir, memory_bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => damaged(error.to_string()),
-            io::ErrorKind::UnexpectedEof => damaged("it ends within a part".to_owned()),
-            io::ErrorKind::OutOfMemory => BadBackup::TooLarge { path: path.to_owned() },
-            io::ErrorKind::StorageFull => FileError::io(dir.unwrap_or(path), error).into(),
-            _ => FileError::io(path, error).into(),
-        })
+        read(file, form, dir, memory_bytes, verified_header).map_err(|error| unread(path, dir, error))
     }
 
     pub fn has_keys(&self) -> bool {
@@ -292,6 +300,18 @@ impl Backup {
     }
 }
 
+/// `dir` is the folder for the builds.
+fn unread(path: &Path, dir: Option<&Path>, error: io::Error) -> BadBackup {
+    let damaged = |what| BadBackup::Damaged { path: path.to_owned(), what };
+    match error.kind() {
+        io::ErrorKind::InvalidData => damaged(error.to_string()),
+        io::ErrorKind::UnexpectedEof => damaged("it ends within a part".to_owned()),
+        io::ErrorKind::OutOfMemory => BadBackup::TooLarge { path: path.to_owned() },
+        io::ErrorKind::StorageFull => FileError::io(dir.unwrap_or(path), error).into(),
+        _ => FileError::io(path, error).into(),
+    }
+}
+
 fn read_form(path: &Path, file: &mut impl Read) -> Result<u32, BadBackup> {
     let mut begins = Vec::new();
     file.take(MAGIC.len() as u64 + 4).read_to_end(&mut begins).map_err(|error| FileError::io(path, error))?;
@@ -316,11 +336,7 @@ fn check_digest(Digesting { file, digest, .. }: Digesting<impl Read>) -> io::Res
 fn read_sections(file: &mut impl Read, mut memory_bytes: u64) -> io::Result<Vec<Section>> {
     let mut sections = Vec::new();
     for _ in 0..read_number(file)? {
-        let chunks = read_number(file)? as usize;
-        if !(1..=SECTION_CHUNKS_MAX).contains(&chunks) {
-            return Err(wrong("a section has too many chunks"));
-        }
-        let chunks = (0..chunks).map(|_| {
+        let chunks = (0..read_chunk_count(file)?).map(|_| {
             let part = read_part(file)?;
             let left = memory_bytes.checked_sub(part.len() as u64 + CHUNK_OVERHEAD_BYTES);
             memory_bytes = left.ok_or(io::ErrorKind::OutOfMemory)?;
@@ -337,28 +353,59 @@ fn read(
     form: u32,
     dir: Option<&Path>,
     memory_bytes: u64,
+    open_header: fn([Vec<u8>; 4], Vec<Digest>) -> io::Result<Header>,
 ) -> io::Result<(Backup, Vec<Build>)> {
     let mut part = || read_part(&mut file);
-    let (contents, genesis, keys, certificate) = (part()?, part()?, part()?, part()?);
+    let header = [part()?, part()?, part()?, part()?];
     let sections = read_sections(&mut file, memory_bytes)?;
     let builds = if form == WITH_PROGRAM { read_builds(&mut file, dir)? } else { Vec::new() };
     check_digest(file)?;
+    let (contents, genesis, keys, _) = open_header(header, sections.iter().map(Section::digest).collect())?;
+    let state = Snapshot::of_sections(sections).read(&genesis).map_err(wrong)?;
+    Ok((Backup::new(contents, keys, genesis, state)?, builds))
+}
+
+type Header = (Contents, Genesis, Option<Encrypted>, CheckpointCertificate);
+
+/// Decodes the parts before the sections, and checks that they certify sections with the digests `leaves`.
+fn verified_header(parts: [Vec<u8>; 4], leaves: Vec<Digest>) -> io::Result<Header> {
+    let (contents, genesis, keys, certificate) = decoded_header(parts)?;
+    verify_state(&contents, &genesis, &certificate, leaves)?;
+    Ok((contents, genesis, keys, certificate))
+}
+
+fn decoded_header([contents, genesis, keys, certificate]: [Vec<u8>; 4]) -> io::Result<Header> {
     let contents: Contents = serde_json::from_slice(&contents).map_err(wrong)?;
     let genesis = Genesis::read(genesis).map_err(wrong)?;
-    let (keys, certificate) = (decoded(&keys)?, decoded(&certificate)?);
-    if sections.is_empty() || contents.record.service != Some(genesis.service()) {
+    Ok((contents, genesis, decoded(&keys)?, decoded(&certificate)?))
+}
+
+/// Checks that the recorded members have certified sections with the digests `leaves`.
+pub(crate) fn verify_state(
+    contents: &Contents,
+    genesis: &Genesis,
+    certificate: &CheckpointCertificate,
+    leaves: Vec<Digest>,
+) -> io::Result<()> {
+    if leaves.is_empty() || contents.record.service != Some(genesis.service()) {
         return Err(wrong("its parts are of different services"));
     }
-    let snapshot = Snapshot::of_sections(sections);
-    let offer = Offer { certificate, count: snapshot.count(), root: snapshot.root() };
+    let tree = merkle::Tree::new(leaves);
+    let offer = Offer { certificate: certificate.clone(), count: tree.count(), root: tree.root() };
     let voters = contents.record.voters().ok_or_else(|| wrong("a replica has no keys"))?;
-    if !is_certified(&offer, &genesis, &voters) {
+    if !is_certified(&offer, genesis, &voters) {
         return Err(wrong("the replicas of the service have not certified this state"));
     }
-    let (system, application) = snapshot.read(&genesis).map_err(wrong)?;
-    let continued = crate::recovery::after_loss(&contents.record.blueprint.application, &application);
-    let initial = InitialState::of_checkpoint(&continued.map_err(wrong)?).map_err(wrong)?;
-    Ok((Backup { contents, keys, genesis, system, application, initial }, builds))
+    Ok(())
+}
+
+fn read_chunk_count(file: &mut impl Read) -> io::Result<usize> {
+    let count = read_number(file)? as usize;
+    if (1..=SECTION_CHUNKS_MAX).contains(&count) {
+        Ok(count)
+    } else {
+        Err(wrong("a section has too many chunks"))
+    }
 }
 
 fn read_number(file: &mut impl Read) -> io::Result<u32> {

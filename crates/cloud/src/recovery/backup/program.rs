@@ -2,23 +2,23 @@
 //! [pack](smr_pack), and has the files of the application. A built-in application is in every `smrcloud`,
 //! so its backup has no program.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Seek};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
-use smr_os::files::{FileError, nofollow, private_dir};
+use smr_os::files::{FileError, private_dir};
 use smr_plan::{Application, Blueprint};
 
 use crate::state::programs::Programs;
-use crate::state::service::ServiceDir;
+use crate::state::service::{Home, ServiceDir};
 
 /// One build of a program. The file is open, so a release that deletes it meanwhile does no harm.
 #[derive(Debug)]
 pub struct Build {
     pub(crate) digest: Digest,
-    pub(super) file: File,
+    pub(crate) file: File,
 }
 
 impl Build {
@@ -37,7 +37,7 @@ impl Build {
         builds.collect()
     }
 
-    fn open(path: &Path, digest: Digest) -> io::Result<Build> {
+    pub(crate) fn open(path: &Path, digest: Digest) -> io::Result<Build> {
         let mut file = File::open(path)?;
         if Digest::of_stream(&file)? != digest {
             return Err(io::Error::other("it has changed since its release"));
@@ -52,10 +52,13 @@ impl Build {
     }
 }
 
+/// Has the programs of restores that are under way.
+pub(crate) fn restoring_dir(home: &Home) -> PathBuf {
+    home.path().join("restoring")
+}
+
 /// A file on the disk of `dir` that has no name, so that it vanishes with this process.
 pub(super) fn unnamed_file(dir: &Path) -> Result<File, FileError> {
     private_dir(dir)?;
-    let path = dir.join(format!(".{}", std::process::id()));
-    let file = nofollow().create(true).truncate(true).open(&path);
-    file.and_then(|file| fs::remove_file(&path).map(|()| file)).map_err(|error| FileError::io(&path, error))
+    tempfile::tempfile_in(dir).map_err(|error| FileError::io(dir, error))
 }

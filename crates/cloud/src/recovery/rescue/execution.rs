@@ -1,7 +1,7 @@
 //! Has the program of the service execute the log above the last certified state.
 
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Batch, Entry, EntryBody};
@@ -175,6 +175,14 @@ pub(super) fn program(
     }
 }
 
+/// Why a replay has failed, given its standard error.
+pub(crate) fn exit_reason(errors: &[u8], status: ExitStatus) -> String {
+    let said = String::from_utf8_lossy(errors);
+    // A panic ends with a note.
+    let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
+    last.map_or_else(|| format!("it ended with {status}"), one_line)
+}
+
 async fn run(
     program: &Path,
     draft: &Path,
@@ -188,10 +196,7 @@ async fn run(
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let output = async { spawn::once_closed(|| command.spawn())?.wait_with_output().await };
     let output = output.await.map_err(|error| format!("{}: {error}", program.display()))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    // A panic ends with a note.
-    let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));
-    let last = last.map_or_else(|| format!("it ended with {}", output.status), one_line);
+    let last = exit_reason(&output.stderr, output.status);
     let why = match output.status.code() {
         Some(0) => return Ok(()),
         Some(code) if code == i32::from(DIFFERS) => {

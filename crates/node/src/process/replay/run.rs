@@ -1,4 +1,4 @@
-//! One execution of a draft, by a replica that hears only from its application.
+//! One execution of a draft or a stream, by a replica that hears only from its application.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -16,11 +16,11 @@ use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
 use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Snapshot};
 use smr_wire::Slot;
 
+use super::stream::Feed;
 use super::{Differs, Endless, Failure, host_config};
 use crate::clock::clock;
 use crate::dir::delivered;
 use crate::process::rehearsal::offline::drive;
-use crate::process::replacement;
 use crate::run::applications::Applications;
 use crate::run::next_program::NextProgram;
 use crate::run::node::hosts::event_of;
@@ -28,7 +28,8 @@ use crate::run::node::hosts::event_of;
 /// How long the application may execute without finishing a slot.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) struct Run {
+pub(super) struct Run<'a> {
+    feed: Option<&'a mut Feed>,
     replica: Replica,
     driver: Driver,
     applications: Applications,
@@ -43,8 +44,10 @@ pub(super) struct Run {
 }
 
 pub(super) enum Ending {
-    /// The first state that covers the last slot.
+    /// The first state that covers the last slot, or with which a stream needs another process.
     State(Slot, Snapshot),
+    /// One of these builds has to continue.
+    OtherProgram(Vec<Digest>),
     Endless(Endless),
 }
 
@@ -54,17 +57,18 @@ enum Stall {
     Timeout(Duration),
 }
 
-impl Run {
+impl<'a> Run<'a> {
     pub(super) fn start(
         replica: Replica,
         offline: Offline,
         (genesis, configuration): (&Arc<Genesis>, &Configuration),
         applications: &Applications,
-    ) -> Result<Run, Failure> {
+    ) -> Result<Run<'a>, Failure> {
         let driver =
             drive(applications, &genesis.application, host_config(genesis, &configuration.scheduling))?;
         let look = Duration::from_millis(configuration.config(genesis).command_ms.max(ENDLESS_MS));
         Ok(Run {
+            feed: None,
             look,
             replica: replica.offline(offline),
             driver,
@@ -75,6 +79,10 @@ impl Run {
             report: None,
             offline,
         })
+    }
+
+    pub(super) fn fed_by(self, feed: &'a mut Feed) -> Run<'a> {
+        Run { feed: Some(feed), ..self }
     }
 
     /// Executes all slots. Only one above `answered` can be endless.
@@ -91,6 +99,7 @@ impl Run {
     fn execute(&mut self, answered: Option<Slot>) -> Result<Ending, Failure> {
         let mut event = Event::Start;
         loop {
+            self.feed.iter_mut().try_for_each(|feed| feed.supply(&mut self.replica))?;
             let mut effects = Vec::new();
             self.replica.step(Input { clock: clock(), event }, &mut effects);
             for effect in effects {
@@ -98,11 +107,14 @@ impl Run {
                     return Ok(state);
                 }
             }
+            if let Some(builds) = self.replica.barring_builds().or(self.replica.succeeding_builds()) {
+                return Ok(Ending::OtherProgram(builds.to_vec()));
+            }
             let slot = self.next_slot()?;
             event = match self.report.take().map_or_else(|| self.wait(answered), Ok) {
                 Ok(event) => event,
                 Err(Stall::Endless(endless)) => return Ok(Ending::Endless(endless)),
-                Err(Stall::Timeout(timeout)) => return Err(overdue(slot, timeout, answered)),
+                Err(Stall::Timeout(timeout)) => return Err(self.overdue(slot, timeout, answered)),
             };
         }
     }
@@ -130,9 +142,6 @@ impl Run {
         if let Some(difference) = status.replay_differs {
             return Err(Differs(difference).into());
         }
-        if let Some(builds) = self.replica.barring_builds() {
-            return Err(continue_with(copy_of(builds)?));
-        }
         if let Some(why) = status.halted {
             return Err(format!("after slot {}: {why}", status.executed).into());
         }
@@ -152,6 +161,9 @@ impl Run {
             Effect::Restore { slot, host: WhichHost::New, .. } => {
                 return Err(format!("a command after slot {slot} computes without end").into());
             }
+            Effect::Swap(SwapEffect::Switch { .. }) if let Some(builds) = self.replacing_builds() => {
+                return Ok(Some(Ending::OtherProgram(builds)));
+            }
             Effect::Swap(effect) => self.swap(effect)?,
             // The replica asks for the name of a command that differs.
             Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
@@ -160,9 +172,17 @@ impl Run {
                     self.replica.step(Input { clock: clock(), event }, &mut Vec::new());
                 }
             }
-            // An earlier state is dropped, because the host waits for that before it takes the next one.
-            Effect::Chunk { slot, system, application, .. } if slot >= self.offline.last => {
-                return Ok(Some(Ending::State(slot, Snapshot::new(&system, application.sections()?))));
+            Effect::Chunk { slot, system, application, .. } => {
+                let state = || application.sections().map(|sections| Snapshot::new(&system, sections));
+                if slot >= self.offline.last
+                    || self.feed.as_ref().is_some_and(|feed| feed.stops_with(&system))
+                {
+                    return Ok(Some(Ending::State(slot, state()?)));
+                }
+                // Otherwise it is dropped, because the host waits for that before it takes the next state.
+                if let Some(feed) = &mut self.feed {
+                    feed.pass(&system, state()?)?;
+                }
             }
             _ => {}
         }
@@ -187,13 +207,19 @@ impl Run {
         Ok(())
     }
 
+    /// The next program, if it needs a process of its own.
+    fn replacing_builds(&self) -> Option<Vec<Digest>> {
+        let Standby { plan, current, .. } = &*self.standby.as_ref()?.1;
+        (plan.process == Process::IsReplaced && !plan.builds.contains(current)).then(|| plan.builds.clone())
+    }
+
     fn switch(&mut self, chunks: Option<Vec<Chunk>>) -> Result<Event, Failure> {
         let (turn, standby) = self.standby.take().expect("it was prepared");
         let is_own = standby.plan.builds.contains(&standby.current);
-        let program = if is_own { standby.current } else { copy_of(&standby.plan.builds)? };
-        if standby.plan.process == Process::IsReplaced && !is_own {
-            return Err(continue_with(program));
+        if let Some(feed) = self.feed.as_mut().filter(|_| !is_own) {
+            feed.fetch(&standby.plan.builds)?;
         }
+        let program = if is_own { standby.current } else { copy_of(&standby.plan.builds)? };
         let (current, config) = (
             (&self.applications, &*self.genesis.application),
             host_config(&self.genesis, &standby.scheduling),
@@ -208,20 +234,17 @@ impl Run {
         let state = next.transition.take_over(roots.recv()??, &|_, _| Ok(()))?;
         Ok(Event::Standby { turn, report: StandbyReport::Switched { program, state } })
     }
+
+    fn overdue(&self, slot: Slot, timeout: Duration, answered: Option<Slot>) -> Failure {
+        let help = match (answered, &self.feed) {
+            (None, None) => ". `--accept-replay` leaves it out if no replica is lost or has ended it",
+            _ => "",
+        };
+        format!("the application does not finish slot {slot} within {timeout:?}{help}").into()
+    }
 }
 
-fn overdue(slot: Slot, timeout: Duration, answered: Option<Slot>) -> Failure {
-    let help =
-        answered.map_or(". `--accept-replay` leaves it out if no replica is lost or has ended it", |_| "");
-    format!("the application does not finish slot {slot} within {timeout:?}{help}").into()
-}
-
-fn copy_of(builds: &[Digest]) -> Result<Digest, String> {
+pub(super) fn copy_of(builds: &[Digest]) -> Result<Digest, String> {
     let found = builds.iter().copied().find(|build| delivered::file(*build).exists());
     found.ok_or_else(|| format!("the log needs the program {}, of which this machine has no copy", builds[0]))
-}
-
-/// Lets `program` execute the same draft. Returns only if it does not start.
-fn continue_with(program: Digest) -> Failure {
-    replacement::exec(program, std::env::args_os().skip(1)).into()
 }
