@@ -1,92 +1,91 @@
-//! `smrcloud import`: moves the keys of a running etcd into a service.
+//! `smrcloud import`: brings the rows of a file, or the keys of a running etcd, into a service.
+
+mod etcd;
+mod job;
+mod reading;
+mod report;
+mod session;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Args;
-use rustls::ClientConfig;
-use smr_etcd_api::{ImportError, Imported, Source, import};
-use smr_transport::pem::{self, Credentials};
-use ureq::http::Uri;
+use clap::{ArgGroup, Args};
+use serde_json::json;
+use smr_app::host::import::{Answer, Request, Target};
+use smr_text::layout::fitted;
 
-use super::gateway;
+use self::etcd::Etcd;
+use self::job::Job;
+use self::reading::Reading;
+use self::report::Summary;
+use self::session::{Session, unexpected};
+use crate::administration::Administration;
 use crate::output::{Output, Trouble};
-use crate::services;
 
 #[derive(Args)]
+#[command(group = ArgGroup::new("way").required(true).args(["table", "via", "list", "from_etcd"]))]
 pub(crate) struct Import {
     /// The service's name, or a file of `smrcloud descriptor --full`.
     pub(super) service: String,
-    /// A client URL of etcd, such as https://10.0.0.1:2379.
-    #[arg(long, value_name = "URL", value_parser = url)]
-    from_etcd: Uri,
-    /// The authority of etcd's certificate, in PEM. A URL with https needs it.
-    #[arg(long, value_name = "FILE")]
-    tls_ca: Option<PathBuf>,
-    /// Show etcd this client certificate, in PEM.
-    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
-    tls_cert: Option<PathBuf>,
-    /// The key of that certificate, in PEM.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    tls_key: Option<PathBuf>,
+    /// JSON Lines or CSV; - is standard input.
+    #[arg(required_unless_present_any = ["from_etcd", "list", "cancel"], conflicts_with_all = ["Etcd", "list"])]
+    file: Option<PathBuf>,
+    /// Write this table: all rows, or none. Needs the administrator.
+    #[arg(long, value_name = "TABLE")]
+    table: Option<String>,
+    /// Delete the rows that the table has.
+    #[arg(long, conflicts_with_all = ["via", "list", "from_etcd"])]
+    replace: bool,
+    /// Run this command for each row, in the order of the file.
+    #[arg(long, value_name = "VERB")]
+    via: Option<String>,
+    /// Show the imports that have begun and not ended.
+    #[arg(long)]
+    list: bool,
+    /// End an open import. With FILE, also forget that it was imported.
+    #[arg(long, conflicts_with_all = ["list", "from_etcd"])]
+    cancel: bool,
     /// Call the service with the client key in this file, as `gateway` does.
     #[arg(long, value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
+    #[command(flatten)]
+    reading: Reading,
+    #[command(flatten)]
+    etcd: Etcd,
 }
 
 impl Import {
-    pub(crate) fn run(self, output: Output) -> Result<ExitCode, Trouble> {
-        let (tls, runtime) = (self.tls()?, services::runtime()?);
-        let bar = output.bar(None, "copying {pos} of {len} keys");
-        let imported = runtime.block_on(async {
-            let gateway = gateway::of_store(&self.service, self.key.as_deref())?;
-            let source = Source::connect(self.from_etcd.clone(), tls).await;
-            let source = source.map_err(|why| Trouble::new(format!("cannot connect to etcd: {why}")))?;
-            let show = |so_far: Imported| {
-                bar.set_length(so_far.source_keys);
-                bar.set_position(so_far.keys);
-            };
-            import(gateway, &source, show).await.map_err(|error| self.trouble(error))
-        });
-        bar.finish_and_clear();
-        output.result(&imported?, |Imported { keys, leases, source_revision, revision, .. }| {
-            format!(
-                "copied {keys} keys and {leases} leases as of revision {source_revision}\n\
-                 the store continues at revision {revision}; later writes to etcd are not in it"
-            )
-        })?;
-        Ok(ExitCode::SUCCESS)
-    }
-
-    fn tls(&self) -> Result<Option<ClientConfig>, Trouble> {
-        let own = self.tls_cert.clone().zip(self.tls_key.clone());
-        let own = own.map(|(certificate, key)| Credentials { certificate, key });
-        match (self.from_etcd.scheme_str() == Some("https"), &self.tls_ca) {
-            (true, Some(authority)) => pem::client(own.as_ref(), authority).map(Some).map_err(Trouble::new),
-            (true, None) => Err(Trouble::new("a URL with https needs --tls-ca FILE")),
-            (false, Some(_)) => Err(Trouble::new("--tls-ca needs a URL that begins with https://")),
-            (false, None) => Ok(None),
+    /// `name` is the service as `administration` knows it.
+    pub(super) fn run(
+        self,
+        administration: &dyn Administration,
+        name: &str,
+        output: Output,
+    ) -> Result<ExitCode, Trouble> {
+        if let Some(url) = &self.etcd.from_etcd {
+            return self.etcd.run(url, &self.service, self.key.as_deref(), output);
         }
-    }
-
-    fn trouble(&self, ImportError { why, has_begun }: ImportError) -> Trouble {
-        let name = if services::is_file(&self.service) { "NAME" } else { &self.service };
-        let again = format!("`smrcloud down {name} --erase` and `smrcloud up` make a new one");
-        Trouble::new(why).help(match has_begun {
-            true => {
-                format!("etcd is unchanged. The store may have only a part of the keys; {again}")
-            }
-            false => "nothing has changed. An import needs an unused store, a client URL of etcd, and --tls-cert if etcd asks for a certificate".to_owned(),
-        })
+        let mut session = Session::new(&self, administration, name)?;
+        let Some(target) = self.table.clone().map(Target::Table).or(self.via.map(Target::Verb)) else {
+            return list("open", session.ask(&Request::List)?, output);
+        };
+        let Some(file) = &self.file else {
+            return list("cancelled", session.ask(&Request::Cancel(target))?, output);
+        };
+        let job = Job::read(session, target, (file, &self.reading.options()), output)?;
+        match self.table {
+            _ if self.cancel => list("cancelled", job.forget()?, output),
+            Some(_) => job.fill_table(self.replace),
+            None => job.run_commands(),
+        }
     }
 }
 
-/// etcd's own tools take an address without a scheme, too.
-fn url(text: &str) -> Result<Uri, &'static str> {
-    let text = text.trim().trim_end_matches('/').to_ascii_lowercase();
-    let url: Option<Uri> = if text.contains("://") { text } else { format!("http://{text}") }.parse().ok();
-    let is_plain =
-        |url: &Uri| url.path() == "/" && url.authority().is_some_and(|it| !it.as_str().contains('@'));
-    url.filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && is_plain(url))
-        .ok_or("say one URL without a path or a user, such as http://127.0.0.1:2379")
+fn list(state: &str, answer: Answer, output: Output) -> Result<ExitCode, Trouble> {
+    let Answer::Imports(all) = answer else { return Err(unexpected()) };
+    let all = Vec::from_iter(all.iter().map(Summary::of));
+    let lines = Vec::from_iter(all.iter().map(|it| fitted(&format!("{state}: {}", it.state()))));
+    let text = if all.is_empty() { format!("no import is {state}") } else { lines.join("\n") };
+    output.result(&json!({ state: all }), |_| text)?;
+    Ok(ExitCode::SUCCESS)
 }

@@ -1,0 +1,94 @@
+//! Reads the input of `smrcloud import`. Memory does not grow with the number of rows.
+//!
+//! ```text
+//!   Input -> text -+-> JSON Lines ---------------------------------+-> Checked, in a file without a name
+//!                  +-> records -> header -+-> the CSV of an export -+
+//!                                         +-> columns, in two passes
+//! ```
+#![expect(clippy::disallowed_types, reason = "an input is larger than memory, and is read several times")]
+
+mod checked;
+mod column;
+mod date;
+mod exported;
+mod header;
+mod lines;
+mod number;
+mod options;
+mod records;
+mod schema;
+mod sheet;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::fs::File;
+use std::io::{self, Seek};
+
+use smr_app::host::import::Form;
+use smr_crypto::Digest;
+
+use self::checked::Collector;
+pub use self::checked::{Batches, Checked, PROBLEMS_MAX};
+use self::header::Header;
+pub use self::options::{Charset, DateOrder, Decimal, Destination, Error, Kind, Options};
+use self::schema::Schema;
+use self::text::Text;
+
+/// A file that can be read several times.
+#[derive(Debug)]
+pub struct Input(File);
+
+impl Input {
+    /// Copies a pipe to a temporary file.
+    ///
+    /// # Errors
+    /// Of reading or writing.
+    pub fn new(mut file: File) -> Result<Input, Error> {
+        if file.metadata()?.is_file() && file.stream_position()? == 0 {
+            return Ok(Input(file));
+        }
+        let mut copy = tempfile::tempfile().map_err(Error::Temporary)?;
+        io::copy(&mut file, &mut copy)?;
+        Ok(Input(copy))
+    }
+
+    /// Of its bytes.
+    ///
+    /// # Errors
+    /// Of reading.
+    pub fn digest(&self) -> Result<Digest, Error> {
+        (&self.0).rewind()?;
+        Ok(Digest::of_stream(&self.0)?)
+    }
+
+    /// Converts all rows. `on_rows` gets their number from time to time.
+    ///
+    /// # Errors
+    /// The file as a whole is unreadable. The result has the problems of single rows.
+    pub fn check(
+        &self,
+        to: &Destination,
+        options: &Options,
+        on_rows: &dyn Fn(u64),
+    ) -> Result<Checked, Error> {
+        let (schema, mut rows) = (Schema::of(&to.schema), Collector::new(to, on_rows)?);
+        let text = || Text::new(&self.0, options);
+        let form = if lines::begins(text()?)? {
+            lines::read(text()?, &schema, options, &mut rows)?
+        } else {
+            let header = Header::find(&text, &schema, options)?;
+            if header.is_exported() && to.table.is_none() {
+                return Err(Error::new("it is the export of a table", "import it with --table"));
+            } else if header.is_exported() {
+                options.refuse_columns()?;
+                exported::read(header.records(text()?)?, &header, &mut rows)?;
+                Form::Given
+            } else {
+                sheet::read(&text, &header, &schema, options, &mut rows)?;
+                Form::Completed
+            }
+        };
+        rows.finish(form)
+    }
+}

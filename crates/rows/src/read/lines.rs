@@ -1,0 +1,166 @@
+//! JSON Lines: the lines of an export, or plain objects.
+
+use std::borrow::Cow;
+
+use serde::de::IgnoredAny;
+use smr_app::host::import::Form;
+use smr_text::words::counted;
+
+use super::checked::{Collector, Entry, Object};
+use super::exported::{DIFFERS, bytes};
+use super::options::{Error, Options};
+use super::schema::Schema;
+use super::text::Text;
+use crate::json;
+
+/// The fields that name the collection of a line in an export.
+const COLLECTIONS: [&str; 3] = ["table", "cell", "counter"];
+
+const PARTS: [&str; 5] = ["key", "key_base64", "value", "value_base64", "differs"];
+
+const NO_EXPORT: &str = "it is no row of an export; name the field with the key by --key-column";
+
+/// Whether the text begins like JSON Lines.
+pub(super) fn begins(mut text: Text<'_>) -> Result<bool, Error> {
+    while let Some((_, line)) = text.line()? {
+        match line.trim() {
+            "" => {}
+            "{" => {
+                return Err(Error::new("its objects span several lines", "`jq -c . FILE` prints JSON Lines"));
+            }
+            line if line.strip_prefix('[').is_some_and(|it| it.is_empty() || it.trim().starts_with('{')) => {
+                return Err(Error::new("it is one JSON array", "`jq -c '.[]' FILE` prints JSON Lines"));
+            }
+            line if line.starts_with("```") => {
+                return Err(Error::new(
+                    "it begins with a code fence of Markdown",
+                    "delete the lines with ```",
+                ));
+            }
+            line => return Ok(line.starts_with('{')),
+        }
+    }
+    Err(Error::new("it is empty", "check the program that has written it"))
+}
+
+pub(super) fn read(
+    mut text: Text<'_>,
+    schema: &Schema,
+    options: &Options,
+    rows: &mut Collector<'_>,
+) -> Result<Form, Error> {
+    let (exported, mut others) = (rows.table().filter(|_| options.key_column.is_none()), 0);
+    if exported.is_some() {
+        options.refuse_columns()?;
+    } else {
+        rows.expect_json()?;
+    }
+    while let Some((number, line)) = text.line()? {
+        // Joined files have further byte-order marks.
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if line.is_empty() {
+            continue;
+        }
+        match (Fields::of(line), exported) {
+            (Err(why), _) => rows.add(number, Err(why))?,
+            (Ok(fields), None) => rows.add(number, fields.plain(schema, options))?,
+            (Ok(fields), Some(table)) => match fields.exported(table).transpose() {
+                Some(entry) => rows.add(number, entry.map_err(String::from))?,
+                None => others += 1,
+            },
+        }
+    }
+    rows.notes
+        .extend((others > 0).then(|| format!("left out: {} of other collections", counted(others, "line"))));
+    Ok(if exported.is_some() { Form::Given } else { Form::Completed })
+}
+
+/// The names of an object in their order, each with its value as JSON.
+struct Fields<'a>(Vec<(Cow<'a, str>, &'a str)>);
+
+impl<'a> Fields<'a> {
+    fn of(line: &'a str) -> Result<Fields<'a>, String> {
+        if let Err(error) = serde_json::from_str::<IgnoredAny>(line) {
+            return Err(format!("it is no JSON: {}", error.to_string().replace("line 1 ", "")));
+        } else if !line.starts_with('{') {
+            return Err("it is no JSON object".to_owned());
+        }
+        let fields = json::fields(line).map(|(name, value)| Some((json::text(name)?, value)));
+        let mut fields = fields.collect::<Option<Vec<_>>>().ok_or("the name of a field is no Unicode")?;
+        sort_unique(&mut fields)?;
+        Ok(Fields(fields))
+    }
+
+    fn get(&self, name: &str) -> Option<&'a str> {
+        self.0.iter().find(|(found, _)| found == name).map(|(_, value)| *value)
+    }
+
+    /// `None` for a line of another collection.
+    fn exported(&self, table: &str) -> Result<Option<Entry>, &'static str> {
+        let named = COLLECTIONS.iter().find_map(|kind| self.get(kind));
+        if named.is_none() && self.get("stream").or(self.get("timer")).is_some() {
+            return Ok(None);
+        } else if !self.0.iter().all(|(name, _)| COLLECTIONS.contains(&&**name) || PARTS.contains(&&**name)) {
+            return Err(NO_EXPORT);
+        } else if named.is_some_and(|name| json::text(name).as_deref() != Some(table)) {
+            return Ok(None);
+        }
+        let decoded = |base64| bytes(&json::text(base64).ok_or(NO_EXPORT)?);
+        let key = match (self.get("key"), self.get("key_base64")) {
+            (Some(key), None) => key_of(key)?,
+            (None, Some(key)) => decoded(key)?,
+            (None, None) if named.is_some() && self.get("table").is_none() => Vec::new(),
+            _ => return Err(NO_EXPORT),
+        };
+        let value = match (self.get("value"), self.get("value_base64")) {
+            (Some(value), None) => value.into(),
+            (None, Some(value)) => decoded(value)?,
+            _ => return Err(self.get("differs").map_or(NO_EXPORT, |_| DIFFERS)),
+        };
+        Ok(Some(Entry { key, value }))
+    }
+
+    fn plain(&self, schema: &Schema, options: &Options) -> Result<Entry, String> {
+        let missing = |name: &str| format!("it has no field `{name}`");
+        let key = match &options.key_column {
+            Some(name) => Some(key_of(self.get(name).ok_or_else(|| missing(name))?)?),
+            None => None,
+        };
+        if key.as_ref().is_some_and(Vec::is_empty) {
+            return Err("its key is empty".to_owned());
+        }
+        let (key, mut fields) = (key.unwrap_or_default(), Vec::with_capacity(self.0.len()));
+        for (given, value) in &self.0 {
+            let Some(name) = options.field_of(given) else { continue };
+            match schema.field(name) {
+                Some(field) => fields.push((field.name.as_str(), *value)),
+                None if schema.is_open => fields.push((name, *value)),
+                None if options.key_column.as_deref() == Some(given) => {}
+                None => return Err(format!("the program has no field `{name}`; {}", schema.advice(given))),
+            }
+        }
+        sort_unique(&mut fields)?;
+        let mut object = Object::default();
+        fields.iter().for_each(|(name, value)| object.field(name).extend(value.as_bytes()));
+        match schema
+            .fields
+            .iter()
+            .find(|it| it.is_required && fields.iter().all(|(name, _)| *name != it.name))
+        {
+            Some(field) => Err(missing(&field.name)),
+            None if schema.is_bare => Ok(Entry { key, value: fields[0].1.into() }),
+            None => Ok(Entry { key, value: object.finish() }),
+        }
+    }
+}
+
+fn sort_unique(fields: &mut [(impl AsRef<str> + Ord, &str)]) -> Result<(), String> {
+    fields.sort_unstable();
+    let repeated = fields.windows(2).find(|pair| pair[0].0 == pair[1].0);
+    repeated.map_or(Ok(()), |pair| Err(format!("it has the field `{}` twice", pair[0].0.as_ref())))
+}
+
+fn key_of(value: &str) -> Result<Vec<u8>, &'static str> {
+    let text = if value.parse::<i128>().is_ok() { Some(value.into()) } else { json::text(value) };
+    text.map(|text| text.as_bytes().to_vec()).ok_or("its key is neither text nor a whole number")
+}

@@ -1,0 +1,58 @@
+//! Numbers as spreadsheets write them. Digits stay text, so none is rounded.
+
+use super::options::Decimal;
+
+/// They separate thousands in some countries, and a fraction in none.
+const GAPS: [char; 6] = [' ', '\u{a0}', '\u{2009}', '\u{202f}', '\'', '\u{2019}'];
+
+/// The number as JSON, if `text` is one with this sign before its fraction.
+pub(super) fn read(text: &str, decimal: Decimal) -> Option<String> {
+    let (point, group) = if decimal == Decimal::Point { ('.', ',') } else { (',', '.') };
+    let (sign, text) = match text.strip_prefix(['-', '\u{2212}']) {
+        Some(rest) => ("-", rest),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    };
+    let (mantissa, exponent) = text.split_at(text.find(['e', 'E']).unwrap_or(text.len()));
+    let (whole, fraction) = mantissa.split_once(point).unwrap_or((mantissa, ""));
+    let gap = whole.chars().find(|it| *it == group || GAPS.contains(it));
+    let is_number = gap.map_or_else(|| is_digits(whole), |gap| exponent.is_empty() && is_grouped(whole, gap))
+        && is_digits(fraction)
+        && whole.len() + fraction.len() > 0
+        && (exponent.is_empty() || exponent[1..].parse::<i16>().is_ok());
+    is_number.then(|| {
+        let mut number = sign.to_owned();
+        number.extend(whole.trim_start_matches('0').chars().filter(char::is_ascii_digit));
+        let zero = if number == sign { "0" } else { "" };
+        number.extend([zero, if fraction.is_empty() { "" } else { "." }, fraction, exponent]);
+        number
+    })
+}
+
+/// Checks a result of [`read`] for a column of integers.
+pub(super) fn check_integer(number: &str) -> Result<(), &'static str> {
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (_, fraction) = mantissa.split_once('.').unwrap_or_default();
+    match exponent.parse::<usize>() {
+        Ok(shift @ 11..) if fraction.len() < shift => {
+            Err("was rounded by a spreadsheet; save it with all its digits")
+        }
+        Ok(shift) if fraction.trim_end_matches('0').len() <= shift => Ok(()),
+        _ => Err("is no whole number"),
+    }
+}
+
+/// Whether these digits rather name something, like a postal code or a telephone number.
+pub(super) fn is_code(text: &str) -> bool {
+    matches!(text.as_bytes(), [b'+', ..] | [b'0', b'0'..=b'9', ..]) || (text.len() > 15 && is_digits(text))
+}
+
+pub(super) fn is_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn is_grouped(whole: &str, gap: char) -> bool {
+    let fits = |(index, group): (usize, &str)| {
+        is_digits(group) && matches!((index, group.len()), (0, 1..=2) | (_, 3))
+    };
+    !whole.starts_with('0') && whole.split(gap).enumerate().all(fits)
+}

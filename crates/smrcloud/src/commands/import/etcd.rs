@@ -1,0 +1,94 @@
+//! `smrcloud import --from-etcd`: moves the keys of a running etcd into a service.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use rustls::ClientConfig;
+use smr_etcd_api::{ImportError, Imported, Source, import};
+use smr_transport::pem::{self, Credentials};
+use ureq::http::Uri;
+
+use crate::commands::gateway;
+use crate::output::{Output, Trouble};
+use crate::services;
+
+#[derive(Args)]
+#[command(next_help_heading = "From etcd")]
+pub(super) struct Etcd {
+    /// A client URL of etcd, such as https://10.0.0.1:2379.
+    #[arg(long, value_name = "URL", value_parser = url)]
+    pub(super) from_etcd: Option<Uri>,
+    /// The authority of etcd's certificate, in PEM. A URL with https needs it.
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Show etcd this client certificate, in PEM.
+    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
+    tls_cert: Option<PathBuf>,
+    /// The key of that certificate, in PEM.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+}
+
+impl Etcd {
+    pub(super) fn run(
+        &self,
+        url: &Uri,
+        service: &str,
+        key: Option<&Path>,
+        output: Output,
+    ) -> Result<ExitCode, Trouble> {
+        let (tls, runtime) = (self.tls(url)?, services::runtime()?);
+        let bar = output.bar(None, "copying {pos} of {len} keys");
+        let imported = runtime.block_on(async {
+            let gateway = gateway::of_store(service, key)?;
+            let source = Source::connect(url.clone(), tls).await;
+            let source = source.map_err(|why| Trouble::new(format!("cannot connect to etcd: {why}")))?;
+            let show = |so_far: Imported| {
+                bar.set_length(so_far.source_keys);
+                bar.set_position(so_far.keys);
+            };
+            import(gateway, &source, show).await.map_err(|error| Etcd::trouble(service, error))
+        });
+        bar.finish_and_clear();
+        output.result(&imported?, |Imported { keys, leases, source_revision, revision, .. }| {
+            format!(
+                "copied {keys} keys and {leases} leases as of revision {source_revision}\n\
+                 the store continues at revision {revision}; later writes to etcd are not in it"
+            )
+        })?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn tls(&self, url: &Uri) -> Result<Option<ClientConfig>, Trouble> {
+        let own = self.tls_cert.clone().zip(self.tls_key.clone());
+        let own = own.map(|(certificate, key)| Credentials { certificate, key });
+        match (url.scheme_str() == Some("https"), &self.tls_ca) {
+            (true, Some(authority)) => pem::client(own.as_ref(), authority).map(Some).map_err(Trouble::new),
+            (true, None) => Err(Trouble::new("a URL with https needs --tls-ca FILE")),
+            (false, Some(_)) => Err(Trouble::new("--tls-ca needs a URL that begins with https://")),
+            (false, None) => Ok(None),
+        }
+    }
+
+    fn trouble(service: &str, ImportError { why, has_begun }: ImportError) -> Trouble {
+        let name = if services::is_file(service) { "NAME" } else { service };
+        let again = format!("`smrcloud down {name} --erase` and `smrcloud up` make a new one");
+        Trouble::new(why).help(match has_begun {
+            true => {
+                format!("etcd is unchanged. The store may have only a part of the keys; {again}")
+            }
+            false => "nothing has changed. An import needs an unused store, a client URL of etcd, and --tls-cert if etcd asks for a certificate".to_owned(),
+        })
+    }
+}
+
+/// etcd's own tools take an address without a scheme, too.
+fn url(text: &str) -> Result<Uri, &'static str> {
+    let text = text.trim().trim_end_matches('/').to_ascii_lowercase();
+    let url: Option<Uri> = if text.contains("://") { text } else { format!("http://{text}") }.parse().ok();
+    let is_plain =
+        |url: &Uri| url.path() == "/" && url.authority().is_some_and(|it| !it.as_str().contains('@'));
+    url.filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && is_plain(url))
+        .ok_or("say one URL without a path or a user, such as http://127.0.0.1:2379")
+}

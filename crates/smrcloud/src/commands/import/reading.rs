@@ -1,0 +1,78 @@
+//! The flags that settle what a file leaves open.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use clap::{Args, value_parser};
+use smr_rows::read::{Charset, DateOrder, Decimal, Kind, Options};
+
+#[derive(Args, Clone)]
+#[command(next_help_heading = "Reading the file")]
+pub(super) struct Reading {
+    /// The column or field with the keys; not needed for `key`, or for an export.
+    #[arg(long, value_name = "COLUMN", conflicts_with = "via")]
+    key_column: Option<String>,
+    /// Read a column as this field; may be repeated.
+    #[arg(long, value_name = "COLUMN=FIELD", value_parser = pair::<String>)]
+    rename: Vec<(String, String)>,
+    /// Leave a column out; may be repeated.
+    #[arg(long, value_name = "COLUMN")]
+    skip: Vec<String>,
+    /// CSV: text, integer, number, boolean, date, date-time or json.
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = pair::<Kind>)]
+    types: Vec<(String, Kind)>,
+    /// CSV: the sign before a fraction, point or comma.
+    #[arg(long, value_name = "SIGN")]
+    decimal: Option<Decimal>,
+    /// CSV: the order in 01/02/2024, dmy or mdy.
+    #[arg(long, value_name = "ORDER")]
+    dates: Option<DateOrder>,
+    /// CSV: the sign between cells, or tab.
+    #[arg(long, value_name = "SIGN", value_parser = separator)]
+    separator: Option<u8>,
+    /// CSV: the line with the names of the columns.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    header_line: Option<u64>,
+    /// Leave out all lines after this one.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    last_line: Option<u64>,
+    /// Such as windows-1252; not needed for UTF-8 and UTF-16.
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<Charset>,
+}
+
+impl Reading {
+    pub(super) fn options(&self) -> Options {
+        let Reading { key_column, rename, skip, types, .. } = self.clone();
+        let Reading { decimal, dates, separator, header_line, last_line, encoding, .. } = *self;
+        Options {
+            key_column,
+            encoding,
+            separator,
+            header_line,
+            last_line,
+            decimal,
+            dates,
+            skip,
+            rename,
+            types,
+        }
+    }
+}
+
+fn pair<T: FromStr<Err: Display>>(text: &str) -> Result<(String, T), String> {
+    match text.rsplit_once('=').map(|(column, value)| (column.trim(), value.trim())) {
+        None | Some(("", _) | (_, "")) => Err("say the column, `=` and the value".to_owned()),
+        Some((column, value)) => Ok((column.to_owned(), value.parse().map_err(|why| format!("{why}"))?)),
+    }
+}
+
+fn separator(text: &str) -> Result<u8, &'static str> {
+    match text.to_ascii_lowercase().as_bytes() {
+        b"tab" | b"\\t" | b"\t" => Ok(b'\t'),
+        b"comma" => Ok(b','),
+        b"semicolon" => Ok(b';'),
+        [sign] if sign.is_ascii_punctuation() && *sign != b'"' => Ok(*sign),
+        _ => Err("say one sign such as ';', or tab"),
+    }
+}
