@@ -56,9 +56,9 @@ class StoredType:
         return value
 
     def _encode_again(self, data: bytes) -> bytes:
-        value = self._read(data.decode())
+        value, direct = self._read(data.decode()), self._type.direct
         try:
-            return write_exactly(self._type.stored_form(value)).encode()
+            return ((direct and direct.write(value)) or write_exactly(self._type.stored_form(value))).encode()
         except Exception:
             # A command can read the value, and loses no field, since it cannot write it.
             return data

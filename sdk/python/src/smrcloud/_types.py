@@ -78,6 +78,9 @@ class JsonType:
         """The paths of the dates in `value` for which `text` has only digits."""
         if not (self._has_date and QUOTED_NUMBER.search(text)):
             return ()
+        # The search is slow, and finds nothing in a text that the type itself writes.
+        if self.direct and self.direct.write(value) == text:
+            return ()
         if paths := list(digit_dates(self.shape, value, json.loads(text))):
             # A type that writes seconds as text must be able to read its own rows and timers.
             with suppress(Exception), branch(b"check"):
