@@ -9,6 +9,7 @@ pub mod application;
 mod behaviour;
 mod call;
 pub mod host;
+mod import;
 mod place;
 pub mod reply_room;
 pub mod state;

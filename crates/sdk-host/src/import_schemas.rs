@@ -1,7 +1,7 @@
 //! The schemas of rows, by which an import reads the cells of a CSV file.
 //!
-//! An SDK derives them from types, so a default or a bound in one may be the time of the process's start. Such
-//! a program must still restart, and give the same answer on all replicas.
+//! An SDK derives them from types, so a default or a bound in one may be the time of the process's start.
+//! Such a program must still restart, and give the same answer on all replicas.
 
 use std::collections::BTreeMap;
 

@@ -5,9 +5,9 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
-use smr_app::declared::{self, Executing};
-use smr_app::host::JsonNumbers;
+use smr_app::declared::{self, Decoding, Executing};
 use smr_app::host::snapshot_reads::Abandoned;
+use smr_app::host::{JsonNumbers, import};
 use smr_app::state::State;
 use smr_app::{Application, Behaviour, Context, Origin, Place, RestoreError};
 use smr_commands::form::Form;
@@ -16,12 +16,13 @@ use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Nothing, Start, Step, from_host, start};
-use smr_wire::client::is_error;
+use smr_wire::client::{ERROR_PREFIX, is_error};
 use tokio::time::Instant;
 
 use crate::broken::Broken;
 use crate::declaration::{Declared, Keeper};
 use crate::dispatcher::NO_SLOT;
+use crate::import::{Decoder, shape};
 use crate::link::Progress;
 use crate::migration;
 use crate::pool::Pool;
@@ -165,7 +166,13 @@ impl declared::Declared<Relay> for Relay {
             if ran.as_deref().is_ok_and(is_error) && Origin::of(ctx.place()) == Origin::Program {
                 Box::pin(self.check_arguments(ctx, command)).await;
             }
-            ran.unwrap_or_else(|broken| self.fault(ctx, &broken))
+            ran.unwrap_or_else(|broken| match broken {
+                // A timer has no client. Its fault parks it.
+                Broken::Query(why) if Origin::of(ctx.place()) == Origin::Client => {
+                    [ERROR_PREFIX, why.as_bytes()].concat()
+                }
+                _ => self.fault(ctx, &broken),
+            })
         })
     }
 
@@ -179,6 +186,24 @@ impl declared::Declared<Relay> for Relay {
 
     fn enforces_allow(&self) -> bool {
         true
+    }
+
+    fn shape(&self, table: &str) -> import::Shape {
+        shape(&self.declared, table)
+    }
+
+    fn encode_rows<'a>(
+        &'a self,
+        ctx: &'a Context,
+        table: &'a str,
+        rows: Vec<import::Row>,
+        form: import::Form,
+    ) -> Decoding<'a, Vec<Result<import::Row, import::Problem>>> {
+        Box::pin(Decoder { declared: &self.declared, link: &self.pool.first, ctx }.rows(table, rows, form))
+    }
+
+    fn decode_command<'a>(&'a self, ctx: &'a Context, command: &'a [u8]) -> Decoding<'a, Result<(), String>> {
+        Box::pin(Decoder { declared: &self.declared, link: &self.pool.first, ctx }.command(command))
     }
 
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool {

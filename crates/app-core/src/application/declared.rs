@@ -12,6 +12,7 @@ use std::pin::Pin;
 
 use super::{Application, Context, Place};
 pub use crate::call::MARK;
+use crate::import::{Form, Problem, Row, Shape};
 
 /// The reply to a marked command, and to that of a visitor, if the application declares no commands.
 pub const UNDECLARED: &[u8] = b"error: the application declares no commands";
@@ -49,6 +50,33 @@ pub trait Declared<A: ?Sized>: Send + Sync {
         false
     }
 
+    /// What an import may give to a table of the state.
+    #[doc(hidden)]
+    fn shape(&self, table: &str) -> Shape {
+        let _ = table;
+        Shape::default()
+    }
+
+    /// One result for each imported row, with the encoded value. The table checks its own types afterwards.
+    #[doc(hidden)]
+    fn encode_rows<'a>(
+        &'a self,
+        ctx: &'a Context,
+        table: &'a str,
+        rows: Vec<Row>,
+        form: Form,
+    ) -> Decoding<'a, Vec<Result<Row, Problem>>> {
+        let _ = (ctx, table, form);
+        Box::pin(async { rows.into_iter().map(Ok).collect() })
+    }
+
+    /// As [`Declared::check`] for a client, in a task that may ask another process.
+    #[doc(hidden)]
+    fn decode_command<'a>(&'a self, ctx: &'a Context, command: &'a [u8]) -> Decoding<'a, Result<(), String>> {
+        let _ = ctx;
+        Box::pin(async { self.check(command, Origin::Client) })
+    }
+
     /// As [`Application::frees_space`].
     fn frees_space(&self, ctx: &Context, command: &[u8]) -> bool;
 
@@ -61,6 +89,10 @@ pub trait Declared<A: ?Sized>: Send + Sync {
 
 /// A declared command that runs, and then its reply.
 pub type Executing<'a> = Pin<Box<dyn Future<Output = Vec<u8>> + Send + 'a>>;
+
+/// A part of an import that the program reads.
+#[doc(hidden)]
+pub type Decoding<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The source of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -23,6 +23,7 @@ use super::execution::Commands;
 use crate::parameters::version::Version;
 use crate::replies::{Copies, Member, MemberState, Questions};
 use crate::state::idempotency::{Finding, Keyed, Resolution, Share};
+use crate::state::import::granted;
 use crate::state::rights::Right;
 use crate::state::sessions::{Key, Verdict, bytes_of};
 use crate::state::web::{KeyTerms, NoLogin, Purpose, Question};
@@ -210,7 +211,8 @@ impl Replica {
     ) -> HostCommand {
         match visitor.or_else(|| self.is_relay(client).then(|| Visitor::new(Identity::Relay))) {
             Some(visitor) => HostCommand::of_visitor(&visitor, command),
-            None => HostCommand { caller: client, command: command.to_vec() },
+            None => granted(&self.system, self.service, client, command)
+                .unwrap_or_else(|| HostCommand { caller: client, command: command.to_vec() }),
         }
     }
 

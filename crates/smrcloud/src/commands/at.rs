@@ -1,19 +1,22 @@
 //! `--at` for the commands that submit no request: clients, commands with files, and an offer's own.
 
 mod admission;
+mod export_download;
 mod recovery;
 mod restoration;
 mod submission;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use smr_admin::{Answer, Mode};
 use smr_offer_state::Operation;
+use tempfile::NamedTempFile;
 use ureq::http::Method;
 
 use super::{
-    apply, audit, backup, backups, bench, call, client, consumers, customers, deliver, fleet, gateway,
-    import, operations, places, plan, prices, rescue, restore, tokens, up, usage, watch, webhooks,
+    apply, audit, backup, backups, bench, call, client, consumers, customers, deliver, export, fleet,
+    gateway, import, operations, places, plan, prices, rescue, restore, tokens, up, usage, watch, webhooks,
 };
 use crate::administration::{Administration, Anywhere, follow, path, refuse_flags, show, with_fields};
 use crate::client_key::ClientKey;
@@ -26,11 +29,7 @@ macro_rules! clients {
         impl Anywhere for $command {
             fn run_with(mut self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
                 let client = &mut self$(.$field)?;
-                let (name, has_own_key) = (client.service.clone(), client.key.is_some());
-                let _descriptor = at.connect(&mut client.service, &mut client.key)?;
-                if let Some(offer) = at.offer().filter(|_| !has_own_key) {
-                    At { offer, output }.admit_owner(&name)?;
-                }
+                let _descriptor = connect(at, &mut client.service, &mut client.key, output)?;
                 self.run(output)
             }
         }
@@ -38,8 +37,31 @@ macro_rules! clients {
 }
 
 clients! {
-    call::Call, bench::Bench, gateway::Gateway, import::Import,
+    call::Call, bench::Bench, gateway::Gateway,
     watch::Watch: of, deliver::Deliver: of, consumers::Consumers: of
+}
+
+impl Anywhere for import::Import {
+    fn run_with(mut self, at: &dyn Administration, output: Output) -> Result<ExitCode, Trouble> {
+        let name = self.service.clone();
+        let _descriptor = connect(at, &mut self.service, &mut self.key, output)?;
+        self.run(at, &name, output)
+    }
+}
+
+/// As [`Administration::connect`]. An offer lets in the key of this machine, if that is used.
+fn connect(
+    at: &dyn Administration,
+    service: &mut String,
+    key: &mut Option<PathBuf>,
+    output: Output,
+) -> Result<Option<NamedTempFile>, Trouble> {
+    let (name, has_own_key) = (service.clone(), key.is_some());
+    let descriptor = at.connect(service, key)?;
+    if let Some(offer) = at.offer().filter(|_| !has_own_key) {
+        At { offer, output }.admit_owner(&name)?;
+    }
+    Ok(descriptor)
 }
 
 impl Anywhere for client::Client {
@@ -70,7 +92,7 @@ macro_rules! with_files {
 }
 
 with_files! {
-    plan::Plan: plan, up::Up: up, apply::Apply: apply,
+    plan::Plan: plan, up::Up: up, apply::Apply: apply, export::Export: export,
     backup::Backup: back_up, restore::Restore: restore, rescue::Rescue: rescue
 }
 
