@@ -41,6 +41,15 @@ pub(super) fn check_integer(number: &str) -> Result<(), &'static str> {
     }
 }
 
+/// Whether it looks like `1.23457E+11`, as a spreadsheet saves a long sequence of digits.
+pub(super) fn is_rounded(text: &str) -> bool {
+    let [b'1'..=b'9', b'.' | b',', fraction @ .., b'E', b'+', b'1'..=b'9', b'0'..=b'9'] = text.as_bytes()
+    else {
+        return false;
+    };
+    fraction.iter().all(u8::is_ascii_digit)
+}
+
 /// Whether these digits rather name something, like a postal code or a telephone number.
 pub(super) fn is_code(text: &str) -> bool {
     matches!(text.as_bytes(), [b'+', ..] | [b'0', b'0'..=b'9', ..]) || (text.len() > 15 && is_digits(text))

@@ -11,7 +11,7 @@ use super::text::{LINE_BYTES_MAX, Text};
 const CELLS_MAX: usize = 1 << 14;
 
 pub(super) struct Records<'a> {
-    text: Text<'a>,
+    pub(super) text: Text<'a>,
     parser: Reader,
     spaces: Spaces,
 }

@@ -5,6 +5,7 @@ use smr_text::words::{enumeration, quoted};
 use super::checked::{Collector, Entry, Object};
 use super::column::Column;
 use super::header::Header;
+use super::number::is_rounded;
 use super::options::{Error, Kind, Options, is_same_name};
 use super::records::Record;
 use super::schema::{Field, Schema};
@@ -61,6 +62,9 @@ impl Sheet<'_> {
         let key = match self.key {
             Some(index) if record.cells[index].is_empty() => {
                 return Err(format!("its key in `{}` is empty", self.header.names.cells[index]));
+            }
+            Some(index) if is_rounded(&record.cells[index]) => {
+                return Err("its key was rounded by a spreadsheet; save it with all its digits".to_owned());
             }
             key => key.map(|index| record.cells[index].clone().into_bytes()).unwrap_or_default(),
         };

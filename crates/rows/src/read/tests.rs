@@ -125,6 +125,10 @@ fn a_file_that_could_lose_or_invent_a_row_is_refused_with_its_cause() {
         ("id,name,Name\na,A,B\n", "two columns"),
         ("id,bed\na,1\n", "it has no column for the field `name`"),
         ("id,name\n,A\n", "2: its key in `id` is empty"),
+        ("id,name\n1.23457E+11,A\n", "2: its key was rounded"),
+        ("_key,name\r\na,A\r\nb,B", "its last line has no end"),
+        ("_key,name\na,A\n\u{feff}_key,name\n", "3: it repeats the header"),
+        ("_key;weight\na;61,5\n", "2: the number 61,5 has a comma"),
         ("id,name\n", "it has no rows"),
         ("[{\"id\":1}]", "it is one JSON array"),
         ("{\"id\":1}\n\n{\"id\":2,", "1: it has no field `name`\n3: it is no JSON"),
@@ -150,6 +154,12 @@ fn an_export_gives_the_rows_of_one_table_with_all_their_digits() {
 {"timer":"t","due":1}
 {"table":"t","key_base64":"Yg==","value_base64":"eA=="}"#;
     assert_eq!(read_as(patient(), &Options::default(), lines), "a {\"n\":0.12345678901234567890123}\nb x");
+}
+
+#[test]
+fn an_export_keeps_its_types_through_a_spreadsheet() {
+    let found = read("_key;a;b;c;d\r\n'_key;TRUE;FALSCH;'TRUE;'1,5\r\n");
+    assert_eq!(found, r#"_key {"a":true,"b":false,"c":"TRUE","d":"1,5"}"#);
 }
 
 proptest! {

@@ -26,6 +26,8 @@ pub(super) struct Text<'a> {
     rest: Rest,
     number: u64,
     last_line: u64,
+    /// Whether it has returned a last line that the file does not end.
+    pub(super) lacks_end: bool,
 }
 
 /// What follows the decoded text.
@@ -51,6 +53,7 @@ impl<'a> Text<'a> {
             rest: Rest::More,
             number: 0,
             last_line: options.last_line.unwrap_or(u64::MAX),
+            lacks_end: false,
         })
     }
 
@@ -73,7 +76,10 @@ impl<'a> Text<'a> {
                 }
                 (_, Rest::More) => self.decode()?,
                 (_, Rest::Nothing) if left.is_empty() => break,
-                (_, Rest::Nothing) => self.decoded.push('\n'),
+                (_, Rest::Nothing) => {
+                    self.decoded.push('\n');
+                    self.lacks_end = true;
+                }
                 (_, Rest::Malformed(word)) => return Err(self.malformed(word)),
             }
         }

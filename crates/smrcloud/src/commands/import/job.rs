@@ -46,15 +46,20 @@ impl<'a> Job<'a> {
         };
         let to = destination(&mut session, &target)?;
         let input = Input::new(input::open(path).map_err(Trouble::new)?).map_err(trouble)?;
+        let digest = input.digest().map_err(trouble)?;
         let meter = Meter::new("reading", None, output);
         let rows = input.check(&to, options, &|rows| meter.show(rows)).map_err(trouble)?;
         drop(meter);
+        if input.digest().map_err(trouble)? != digest {
+            return Err(Trouble::new(format!("{file} has changed while it was read"))
+                .help("nothing was imported; repeat the command when the file is complete"));
+        }
         rows.notes.iter().for_each(|note| output.warning(&format!("{file}: {note}")));
         if rows.bad > 0 {
             return Err(report::bad_rows(&file, rows.bad, &rows.problems, output));
         }
         // A table must not mix two readings of a file. Commands must not run twice, however it is read.
-        let input = if target.table().is_some() { rows.digest } else { input.digest().map_err(trouble)? };
+        let input = if target.table().is_some() { rows.digest } else { digest };
         Ok(Job { session, id: Id { target, input }, rows, file, output })
     }
 
@@ -71,6 +76,13 @@ impl<'a> Job<'a> {
 
     pub(super) fn run_commands(mut self) -> Result<ExitCode, Trouble> {
         let begun = self.begin(false)?;
+        if begun.rows != self.rows.rows {
+            let (file, before, now) = (&self.file, begun.rows, self.rows.rows);
+            return Err(Trouble::new(format!(
+                "{file} was imported with other flags: its number of rows was {before}, and is now {now}"
+            ))
+            .help("put the rows that have not run into a file of their own"));
+        }
         if let Some(bad_rows) = self.check_commands(begun.position)? {
             if begun.position > 0 {
                 return Err(bad_rows.help(format!("only the first {} rows have run", begun.position)));

@@ -8,6 +8,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use smr_admin::operations::import::{GRANT_MS, Grant, GrantImport};
 use smr_app::declared::UNDECLARED;
+use smr_app::host::CommandFault;
 use smr_app::host::import::{Answer, HEAD, Problem, Progress, Refusal, Request, Step};
 use smr_client::{Client, Config, Failure, UNAVAILABLE};
 use smr_crypto::PublicKey;
@@ -127,6 +128,12 @@ impl<'a> Session<'a> {
                     let skip = Step::Skip { position, problem: Problem::new(line, why) };
                     (part.request, part.row) = (Request::Step(id.clone(), skip), None);
                 }
+                (Err(failure), Request::Step(id, Step::Add { .. })) if has_diverged(&failure) => {
+                    self.ask(&Request::Step(id.clone(), Step::Forget))?;
+                    return Err(Trouble::new("the program has decoded rows differently on the replicas").help(
+                        "nothing was imported; give a value for each field whose default is random, or the time",
+                    ));
+                }
                 (Err(failure), _) => tolerate(&failure, &mut failures)?,
             }
             let later: Vec<_> = self.runtime.block_on(flights.by_ref().map(|(part, ..)| part).collect());
@@ -175,10 +182,19 @@ fn tolerate(failure: &Failure, failures: &mut u32) -> Result<(), Trouble> {
     Err(failed(failure).code(code))
 }
 
+/// Without confirmation, a request with differing replies keeps its effect. No correction reaches the hidden
+/// containers, so the states differ until the import is removed.
+fn has_diverged(failure: &Failure) -> bool {
+    matches!(failure, Failure::Fault(why) if why.starts_with(&CommandFault::RepliesDiffer.to_string()))
+}
+
 fn failed(failure: &Failure) -> Trouble {
     Trouble::new(failure).help(match failure {
         Failure::Unwelcome { .. } | Failure::Forbidden { why: NO_RIGHTS | READS_ONLY } => {
             "the service has a list of clients; give --key FILE with a key that may write".to_owned()
+        }
+        _ if has_diverged(failure) => {
+            "an open import may now stop all checkpoints; end it with --cancel and no file".to_owned()
         }
         _ => format!("remove the cause and {REPEAT}"),
     })
@@ -212,7 +228,8 @@ fn refused(why: &Refusal) -> Trouble {
     Trouble::new(why).help(match why {
         Refusal::NotEmpty => "--replace replaces all its rows, and --via adds rows through a command",
         Refusal::OtherInput { .. } => {
-            "finish it with its file, or end it: the same command with --cancel and no file"
+            "finish it with its file, or end it: the same command with --cancel and no file. With --via, \
+             leave the rows that have run out of the next file"
         }
         Refusal::TooMany => "--list shows them, and --cancel ends one",
         Refusal::Released => {
