@@ -45,7 +45,7 @@ test("a query that does not fit its index is explained", async () => {
 });
 
 test("an index and a greatest age each need version 5", async () => {
-  await using ward = await startHost(WARD);
+  await using ward = await startHost(WARD, { SMRCLOUD_RULES: "keep-fields" });
   assert.equal(ward.declaration?.version, 5);
   assert.match(ward.declaration.containers[0]?.rowSchema ?? "", /"format":"date-time"/);
   assert.match(ward.declaration.schemas.sinceOutputValue ?? "", /"admitted".*schemas\/sinceOutputValue/);
