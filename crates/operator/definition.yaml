@@ -24,6 +24,7 @@ spec:
         - {name: Tolerates, type: integer, jsonPath: .status.tolerates}
         - {name: Protocol, type: string, jsonPath: .status.protocol}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Lag, type: integer, priority: 1, jsonPath: .status.archive.lagSeconds}
         - {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
       schema:
         openAPIV3Schema:
@@ -122,11 +123,26 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 may_survive_less: {type: boolean, description: Allows a change after which the service survives less.}
+                backups:
+                  description: An encrypted archive of the state and the log, in a bucket.
+                  type: object
+                  required: [to, secret]
+                  properties:
+                    to: {type: string, description: 'As in s3://bucket/prefix.'}
+                    secret:
+                      description: Of the type smrcloud.com/archive, with passphrase, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+                      type: string
+                    keep_for: {type: string, description: 'How far back a restore reaches. Without it, 7 days.'}
+                    every: {type: string, description: The longest time between two bases.}
+                    endpoint: {type: string, description: The URL of the server. Without it that of Amazon.}
+                    region: {type: string}
                 restore:
-                  description: A service that does not exist yet waits for an uploaded backup, and begins with its state.
+                  description: A service that does not exist yet begins with the state of an archive, or waits for an uploaded backup.
                   type: object
                   properties:
                     key: {type: string, enum: [new, same], default: new, description: '`same` needs the passphrase.'}
+                    archive: {type: string, description: 'As in status.archive.location. `backups` has its server and its Secret.'}
+                    until: {type: string, description: 'A time or a slot. Without it, the end of the archive.'}
                 on_delete:
                   description: Whether the data and keys stay when the resource is deleted.
                   type: string
@@ -155,6 +171,13 @@ spec:
                       address: {type: string}
                       state: {type: string}
                       trouble: {type: string}
+                archive:
+                  type: object
+                  properties:
+                    location: {type: string}
+                    lagSeconds: {type: integer, description: Rounded up to 30.}
+                    restoresFrom: {type: string, format: date-time}
+                    trouble: {type: string}
                 conditions:
                   type: array
                   x-kubernetes-list-type: map

@@ -18,8 +18,10 @@ rules:
   - {apiGroups: [''], resources: [services], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [''], resources: [persistentvolumeclaims], verbs: [list, create, delete]}
   - {apiGroups: [''], resources: [configmaps], verbs: [get, list, create, patch]}
-  # The one-time tokens of agents, and the keys of gateways. The operator reads no Secret.
+  # The one-time tokens of agents, and the keys of gateways.
   - {apiGroups: [''], resources: [secrets], verbs: [create, delete]}
+  # The Secrets that `backups` name. `resourceNames` may limit this rule to those.
+  - {apiGroups: [''], resources: [secrets], verbs: [get]}
   - {apiGroups: [''], resources: [pods], verbs: [get, list, delete]}
   - {apiGroups: [''], resources: [pods/resize], verbs: [get, patch]}
   # Why a pod does not start, and the events of resources.

@@ -35,6 +35,11 @@ impl Api {
         self.0.run(&["get", "statefulset", OPERATOR, image], None).await
     }
 
+    pub(crate) async fn secret(&self, name: &str) -> Result<Value, KubectlError> {
+        let text = self.0.run(&["get", "secret", name, "--output=json"], None).await?;
+        Ok(serde_json::from_str(&text).unwrap_or_default())
+    }
+
     pub(crate) async fn is_namespace_deleted(&self) -> Result<bool, KubectlError> {
         let words = ["get", "namespace", &self.0.namespace, "--output=jsonpath={.status.phase}"];
         Ok(self.0.run(&words, None).await? == "Terminating")

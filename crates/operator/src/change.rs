@@ -15,11 +15,13 @@ use smr_cloud::provider::Remains;
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
 use smr_cloud::{DeployError, HandedOver, Home, Progress, Provider, Record};
 use smr_node::program::digest;
-use smr_plan::{Atomicity, Blueprint, Durability, Place};
+use smr_plan::{Atomicity, Backups, Blueprint, Durability, Place};
 use tokio::sync::watch;
 
 use crate::api::Api;
+use crate::archive::{self, Bucket};
 use crate::description;
+use crate::replay::Request;
 use crate::resource::{Key, Resource, Spec};
 use crate::service::Service;
 use crate::status::{Stage, refused, words};
@@ -58,7 +60,9 @@ impl Attempt<'_> {
         let nodes = self.api.nodes().await.map_err(words)?;
         let zones = description::zones(&spec, &nodes);
         let text = description::text(self.service.dir.name(), &spec, &self.api.0, &zones).map_err(refused)?;
-        self.remove_unfinished().await?;
+        let bucket = self.bucket(&spec).await?;
+        let backups = bucket.as_ref().map(|bucket| Backups::Archived(Box::new(bucket.policy.clone())));
+        self.remove_unfinished(&spec).await?;
         let record = self.service.record()?;
         // A mistake shows before any pod starts. Only its pod knows whether the program is atomic.
         let hoped = description::plan(&text, record.as_ref(), Atomicity::Atomic).map_err(refused)?;
@@ -68,20 +72,20 @@ impl Attempt<'_> {
             None
         } else {
             self.check_new(&spec, &hoped.places[0]).await?;
-            self.backup(&spec, &text)?
+            Box::pin(self.backup(&spec, &text, bucket, &hoped.places[0])).await?
         };
         let scratch = self.service.home.path().join(SCRATCH_DIR);
         let scratch =
             fs::create_dir_all(&scratch).and_then(|()| tempfile::tempdir_in(scratch)).map_err(words)?;
         (self.on_progress)("a pod hands over the program");
-        let (program, handed) = tokio::select! {
-            handed = hand_over(&hoped.places[0], &text, scratch.path()) => handed?,
-            () = self.superseded() => return Err(DeployError::Interrupted.to_string().into()),
-        };
-        if let Some((uploaded, blueprint)) = restored {
+        let (program, handed) =
+            self.unless_superseded(Box::pin(hand_over(&hoped.places[0], &text, scratch.path()))).await?;
+        let mut warnings = Vec::new();
+        if let Some((uploaded, blueprint, notes)) = restored {
+            warnings = notes;
             self.service.restore(uploaded, &blueprint, &program, &InStatus::of(self)).await?;
         }
-        let warnings = self.release(&spec, &text, &program, handed).await?;
+        warnings.extend(self.release(&spec, &text, backups, &program, handed).await?);
         self.uploads().remove_if_taken()?;
         Ok(warnings)
     }
@@ -98,10 +102,12 @@ impl Attempt<'_> {
     }
 
     /// A service without a descriptor has had no client, so its backup has all of its data.
-    async fn remove_unfinished(&self) -> Result<(), String> {
+    async fn remove_unfinished(&self, spec: &Spec) -> Result<(), String> {
+        let has_backup = self.uploads().has(Upload::Backup)
+            || spec.restore.as_ref().is_some_and(|it| it.archive.is_some());
         match self.service.record()? {
             Some(Record { descriptor: None, .. })
-                if self.uploads().has(Upload::Backup) && self.service.dir.interrupted_rescue().is_none() =>
+                if has_backup && self.service.dir.interrupted_rescue().is_none() =>
             {
                 self.service.stop(Remains::Nothing).await
             }
@@ -113,19 +119,47 @@ impl Attempt<'_> {
     async fn check_new(&self, spec: &Spec, place: &Place) -> Result<(), Stage> {
         let Service { dir, provider, .. } = self.service;
         // Such a restore looks for the original itself, and a failed one has shown its key in the status.
-        let keeps_key = spec.restore.is_some_and(|restore| restore.key == Key::Same);
+        let keeps_key = spec.restore.as_ref().is_some_and(|restore| restore.key == Key::Same);
         let is_known = !keeps_key && !self.resource.status.service_key.is_empty()
             || provider.has_service(place, dir.name()).await.map_err(words)?;
         if is_known { Err(Stage::KeyLost(KEY_LOST.to_owned())) } else { Ok(()) }
     }
 
-    /// The backup with which a new service begins, and the blueprint for its restore.
-    fn backup(&self, spec: &Spec, text: &str) -> Result<Option<(Uploaded, Blueprint)>, Stage> {
-        let Some(restore) = spec.restore else { return Ok(None) };
-        let uploaded = self.uploads().read(restore.key)?;
+    /// Copies the Secret of the spec's `backups`.
+    async fn bucket(&self, spec: &Spec) -> Result<Option<Bucket>, Stage> {
+        let Some(backups) = &spec.backups else { return Ok(None) };
+        backups.policy().map_err(refused)?;
+        Ok(Some(backups.fetch(self.api, self.service).await?))
+    }
+
+    /// The backup with which a new service begins, the blueprint for its restore, and notes for the status.
+    async fn backup(
+        &self,
+        spec: &Spec,
+        text: &str,
+        bucket: Option<Bucket>,
+        place: &Place,
+    ) -> Result<Option<(Uploaded, Blueprint, Vec<String>)>, Stage> {
+        let Some(restore) = &spec.restore else { return Ok(None) };
+        let (uploaded, notes) = match Request::of(restore, bucket).map_err(refused)? {
+            Some(request) => {
+                (self.on_progress)("a pod replays the archive");
+                self.unless_superseded(request.send(restore.key, place, &self.service.home)).await?
+            }
+            None => (self.uploads().read(restore.key)?, Vec::new()),
+        };
         let blueprint = description::plan_restore(text, &uploaded).map_err(refused)?;
-        self.uploads().take()?;
-        Ok(Some((uploaded, blueprint)))
+        if restore.archive.is_none() {
+            self.uploads().take()?;
+        }
+        Ok(Some((uploaded, blueprint, notes)))
+    }
+
+    async fn unless_superseded<T>(&self, work: impl Future<Output = Result<T, Stage>>) -> Result<T, Stage> {
+        tokio::select! {
+            done = work => done,
+            () = self.superseded() => Err(DeployError::Interrupted.to_string().into()),
+        }
     }
 
     /// Applies the description with the program that was `handed` over. Returns the warnings.
@@ -133,12 +167,15 @@ impl Attempt<'_> {
         &self,
         spec: &Spec,
         text: &str,
+        backups: Option<Backups>,
         program: &Path,
         handed: HandedOver,
     ) -> Result<Vec<String>, Stage> {
         let atomicity = if handed.is_atomic { Atomicity::Atomic } else { Atomicity::NotAtomic };
         let record = self.service.record()?;
-        let blueprint = description::plan(text, record.as_ref(), atomicity).map_err(refused)?;
+        let mut blueprint = description::plan(text, record.as_ref(), atomicity).map_err(refused)?;
+        // A blueprint without backups would keep the previous ones.
+        blueprint.backups = backups.or_else(|| record.as_ref()?.blueprint.archive().map(|_| Backups::Never));
         let mut warnings = BTreeSet::from_iter(handed.warnings);
         if let Some(record) = record {
             warnings.extend(description::storage_warning(&record.blueprint, &blueprint));
@@ -163,6 +200,7 @@ impl Attempt<'_> {
             return Err(format!("{why}. Back it up now; `on_delete: erase` accepts the loss"));
         }
         self.service.stop(remains).await?;
+        archive::remove_secrets(self.service);
         self.uploads().remove_if_taken()
     }
 

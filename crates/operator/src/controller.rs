@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::Value;
 use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::{Event as Supervised, Home, Supervision};
+use smr_cloud::{ArchiveStatus, Event as Supervised, Home, Supervision};
 use smr_node::clock;
 use smr_plan::ServiceName;
 use tokio::runtime;
@@ -33,6 +33,8 @@ const RETRY: Duration = Duration::from_secs(10);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 
 const POLL: Duration = Duration::from_secs(1);
+
+const SECRET_EVERY: Duration = Duration::from_secs(60);
 
 /// That of a main thread, on which commands run the same code.
 const STACK_BYTES: usize = 8 << 20;
@@ -89,6 +91,7 @@ impl Controller {
             () = reporting_waits(on_wait, self.follow()) => {}
             () = self.supervise() => {}
             () = self.reconcile() => {}
+            () = self.renew_secret() => {}
         }
     }
 
@@ -180,6 +183,19 @@ impl Controller {
         }
     }
 
+    /// Renewed credentials need no change of the spec. After a failure, the archiver keeps the previous ones.
+    async fn renew_secret(&self) {
+        loop {
+            sleep(SECRET_EVERY).await;
+            let backups = self.resource.borrow().spec().ok().and_then(|spec| spec.backups);
+            if let Some(backups) = backups.filter(|_| self.service.running().is_some())
+                && let Err(why) = backups.fetch(&self.api, &self.service).await
+            {
+                self.emit(Event::new(Severity::Warning, "SecretUnread", why));
+            }
+        }
+    }
+
     /// Repairs the objects and writes the status, after each list of the resources.
     async fn reconcile(&self) {
         let (mut last_error, mut listed) = (LastError::default(), self.resource.clone());
@@ -218,7 +234,9 @@ impl Controller {
             (None, Ok(Some(record))) if record.stopped => Health::Stopped,
             (None, _) => Health::Unknown,
         };
-        status.next(change, health, fault, clock())
+        let archive =
+            self.service.running().and_then(|record| ArchiveStatus::read(&self.service.dir, &record));
+        status.next(change, health, fault, clock()).with_archive(archive)
     }
 
     fn emit(&self, event: Event) {

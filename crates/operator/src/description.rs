@@ -199,7 +199,7 @@ fn plan_parsed(
 }
 
 /// Without the lines of the description, which the user has never seen. Each place repeats its errors.
-fn words(problems: &Problems) -> String {
+pub(crate) fn words(problems: &Problems) -> String {
     let all = BTreeSet::from_iter(problems.problems.iter().map(|it| format!("{} ({})", it.message, it.help)));
     Vec::from_iter(all).join("; ")
 }

@@ -8,13 +8,14 @@
 //! ```
 //!
 //! The administrator's keys are on the volume of its pod, so it needs no election. It executes no program of
-//! a resource: a short-lived pod packs and fuzzes that.
+//! a resource: a short-lived pod packs and fuzzes that, and another replays an archive.
 //!
 //! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod api;
+mod archive;
 mod change;
 mod controller;
 mod description;
@@ -23,6 +24,7 @@ mod manifests;
 mod monitor;
 mod objects;
 mod repair;
+mod replay;
 mod resource;
 mod service;
 mod status;
@@ -46,6 +48,7 @@ use api::{Api, Hold, LastError};
 use controller::Listed;
 pub use manifests::{DEFINITION, Manifests};
 use monitor::Monitor;
+pub use replay::replay;
 use resource::Resource;
 use status::words;
 pub use uploads::{Upload, Uploads};

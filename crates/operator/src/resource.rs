@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use smr_cloud::provider::Remains;
 
+use crate::archive::BackupsSpec;
 use crate::status::Status;
 
 /// The name of the objects in `manifests.yaml`.
@@ -40,6 +41,7 @@ pub(crate) struct Metadata {
 pub(crate) struct Spec {
     /// `None`: the image that the service has, and for a new one that of the operator.
     pub(crate) image: Option<String>,
+    pub(crate) backups: Option<BackupsSpec>,
     pub(crate) restore: Option<Restore>,
     /// The zone labels of the nodes. Empty: those that the cluster has.
     #[serde(default)]
@@ -50,10 +52,12 @@ pub(crate) struct Spec {
     pub(crate) described: Map<String, Value>,
 }
 
-/// A service that does not exist yet begins with an uploaded backup.
-#[derive(Clone, Copy, Debug, Deserialize)]
+/// A service that does not exist yet begins with an uploaded backup, or with a point of an archive.
+#[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Restore {
     pub(crate) key: Key,
+    pub(crate) archive: Option<String>,
+    pub(crate) until: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]

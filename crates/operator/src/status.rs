@@ -4,13 +4,16 @@
 //! <https://github.com/kubernetes-sigs/cli-utils/blob/master/pkg/kstatus/README.md>.
 
 use serde::{Deserialize, Serialize};
-use smr_cloud::Verdict;
 use smr_cloud::status::ServiceStatus;
+use smr_cloud::{ArchiveStatus, Verdict};
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 /// A traceback may be longer. Kubernetes allows the message of a condition 32 KiB.
 const MESSAGE_CHARS_MAX: usize = 4000;
+
+/// The lag is rounded up to this, so that an archive that keeps up causes no write to the API server.
+const LAG_STEP_SECONDS: u64 = 30;
 
 const READY: &str = "Ready";
 const APPLIED: &str = "Applied";
@@ -32,7 +35,22 @@ pub(crate) struct Status {
     /// Of the plan and the fuzzer, at the last change.
     warnings: Vec<String>,
     replicas: Vec<Replica>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archive: Option<Archive>,
     conditions: Vec<Condition>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Archive {
+    location: String,
+    /// `None` before the first base, like the next.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lag_seconds: Option<u64>,
+    /// No gap follows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restores_from: Option<String>,
+    trouble: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -187,6 +205,17 @@ impl Status {
             }
         };
         Status { conditions: facts.into_iter().map(condition).collect(), ..next }
+    }
+
+    pub(crate) fn with_archive(self, archive: Option<ArchiveStatus>) -> Status {
+        let archive = archive.map(|it| Archive {
+            location: it.location,
+            lag_seconds: it.lag_ms.map(|ms| (ms / 1000 + 1).next_multiple_of(LAG_STEP_SECONDS)),
+            // A date has whole seconds.
+            restores_from: it.spans.last().map(|span| date(span.from.plus_ms(999))),
+            trouble: it.overdue.or(it.failure).or(it.damage.into_iter().next()).unwrap_or_default(),
+        });
+        Status { archive, ..self }
     }
 
     fn of_health(ServiceStatus { group, replicas, .. }: &ServiceStatus) -> Status {

@@ -30,6 +30,8 @@ enum Verb {
     Run { words: Vec<String> },
     /// Print the program of the description on standard input.
     HandOver,
+    /// Print the point of an archive that the operator names on standard input.
+    Replay,
     /// Store the backup on standard input, from which the operator restores a service.
     ReceiveBackup { service: String },
     /// Store the passphrase of that backup.
@@ -45,6 +47,12 @@ impl Pod {
             }
             Verb::ReceiveBackup { service } => receive(&service, Upload::Backup)?,
             Verb::ReceivePassphrase { service } => receive(&service, Upload::Passphrase)?,
+            Verb::Replay => {
+                let notes =
+                    smr_operator::replay(stdin().lock(), &services::options(".")?, &mut stdout().lock());
+                Output { json: true }
+                    .result_on(Channel::Stderr, &notes.map_err(Trouble::new)?, |_| String::new())?;
+            }
             Verb::HandOver => {
                 let scratch = smr_cloud::private_temporary().tempdir().map_err(Trouble::new)?;
                 let (blueprint, options) = (plan::blueprint(Path::new("-"))?, services::options(".")?);

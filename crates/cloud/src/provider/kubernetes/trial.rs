@@ -29,6 +29,8 @@ pub enum PodVerb<'a> {
     Run { program: File, words: &'a [&'a str] },
     /// Writes the program that a description names in the image.
     HandOver { description: File, to: File },
+    /// Writes the state and the program that an archive has for a point.
+    Replay { request: File, to: File },
 }
 
 /// # Errors
@@ -84,6 +86,7 @@ async fn exec(
             ([&["pod", "run", "--"], words].concat(), program.into(), Stdio::piped())
         }
         PodVerb::HandOver { description, to } => (vec!["pod", "hand-over"], description.into(), to.into()),
+        PodVerb::Replay { request, to } => (vec!["pod", "replay"], request.into(), to.into()),
     };
     let mut command =
         pods.kubectl.command(&["exec", "--stdin", pod, "--container", CONTAINER, "--", PROGRAM]);

@@ -123,3 +123,43 @@ fn extended_a_public_gateway_comes_and_goes_with_its_part_of_the_spec() {
     let secrets = cluster.run("kubectl get secrets -o name");
     assert!(secrets.contains("kv-gateway") && !secrets.contains("kv-relay"), "{secrets}");
 }
+
+#[test]
+#[ignore = "needs root, Kubernetes and weed, and takes minutes; .ci/full runs it"]
+fn extended_a_resource_is_archived_and_begins_again_at_an_earlier_time() {
+    let cluster = Cluster::up(1, 77);
+    cluster.install_operator();
+    let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/archive/s3_server.sh");
+    // The server ends with the network of the cluster, on whose loopback it listens.
+    cluster.run(&format!(
+        "mkdir store; (cd store; exec {server} $(seq 9000 9007)) >/dev/null 2>&1 &
+         echo 1 >/proc/sys/net/ipv4/conf/hub/route_localnet
+         iptables -t nat -I PREROUTING -d 10.77.0.1 -p tcp --dport 9000 -j DNAT --to 127.0.0.1"
+    ));
+    cluster.until("cat store/credentials", "AWS_SECRET");
+    cluster.run(
+        "echo passphrase=secret | cat - store/credentials >values
+         kubectl create secret generic store --type smrcloud.com/archive --from-env-file values",
+    );
+    let backups = "backups: {to: 's3://archives/shop', endpoint: 'http://10.77.0.1:9000', secret: store}";
+    create(&cluster, "kv", backups);
+    let archive = |field: &str| format!("kubectl get smr/kv -o jsonpath={{.status.archive.{field}}}");
+    cluster.until(&archive("lagSeconds"), "30");
+    cluster.run(&format!("{}; smrcloud call kv.json put a right", fetch("kv")));
+    let (time, location) = (cluster.run("date -u +%FT%T.%3NZ"), cluster.run(&archive("location")));
+    cluster.run("smrcloud call kv.json put a wrong; kubectl delete smr/kv --timeout 3m");
+
+    cluster.step("restore");
+    create(
+        &cluster,
+        "kv",
+        &format!("{backups}, restore: {{key: same, archive: '{location}', until: '{time}'}}"),
+    );
+    cluster.await_ready("kv");
+    assert_eq!(cluster.run("smrcloud call kv.json get a"), "right");
+    cluster.until(&archive("lagSeconds"), "30");
+
+    cluster.step("stop archiving");
+    change(&cluster, "{backups: null}");
+    cluster.until("kubectl get smr/kv -o jsonpath='[{.status.archive}]'", "[]");
+}
