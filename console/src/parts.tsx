@@ -154,10 +154,13 @@ export function Command({ words }: { words: string[] }) {
   return <Code what="the command" text={command(words, useIdentity().isLocal)} />;
 }
 
-type FieldProps = Pick<InputHTMLAttributes, "placeholder" | "maxLength" | "required" | "autoFocus"> & {
+type FieldProps = Pick<
+  InputHTMLAttributes,
+  "placeholder" | "maxLength" | "required" | "autoFocus" | "step"
+> & {
   label: string;
   hint?: ComponentChildren;
-  type?: "text" | "password" | "date";
+  type?: "text" | "password" | "date" | "datetime-local";
   value: string;
   onValue: (value: string) => void;
 };

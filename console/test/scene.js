@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -25,9 +25,11 @@ export class Scene {
   isCutOff = false;
   faults = [];
 
-  /** Starts `smrcloud` with these words, and opens its page. All ends with the test. */
-  static async start(test, words) {
+  /** Starts `smrcloud` with these words, and opens its page. All ends with the test. `files` are secrets. */
+  static async start(test, words, files = {}) {
     const scene = new Scene();
+    for (const [name, text] of Object.entries(files))
+      writeFileSync(join(scene.dir, name), text, { mode: 0o600 });
     const server = spawn(env.SMRCLOUD, [...words, "--json", "--listen", "127.0.0.1:0"], {
       cwd: scene.dir,
       env: scene.env(),

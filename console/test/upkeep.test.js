@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 
 import { Scene } from "./scene.js";
 
@@ -22,6 +23,28 @@ test("an offer with one small service", async (test) => {
   );
   await test.test("the fleet shows its services, and then its troubles", () => fleet(scene));
   await test.test("a token for one service sees only that one, with its price", () => limitedToken(scene));
+  assert.deepEqual(scene.faults, []);
+});
+
+test("a service returns to an earlier time", async (test) => {
+  const scene = await Scene.start(test, ["serve", "--dir", ".", "--archive", "archive.toml"], {
+    "archive.toml": "[backups]\nto = 'store'\npassphrase_file = 'passphrase'",
+    "shop.toml": "name = 'shop'\n[application]\nbuiltin = 'kv'\n[wish]\nfaults = 0",
+    passphrase: "secret",
+  });
+  scene.shell(`smrcloud up ${scene.dir}/shop.toml; smrcloud call shop put a right`);
+  await scene.logIn(scene.token);
+  await scene.open("Backups");
+  await scene.press(/^Return: .* shop/);
+  // The field has whole seconds, in the zone of the browser.
+  const time = new Date(Date.now() + 1000);
+  await scene.type("Time", time.toLocaleString("sv").replace(" ", "T").replace(/:00$/, ""));
+  await scene.check("earlier-time");
+  await setTimeout(Math.max(0, time - Date.now()));
+  scene.shell("smrcloud call shop put a wrong; smrcloud down shop");
+  await scene.press("Return");
+  await scene.sees(/^Done in/);
+  assert.equal(scene.shell("smrcloud call shop-copy get a").trim(), "right");
   assert.deepEqual(scene.faults, []);
 });
 

@@ -7,6 +7,7 @@ import { Change } from "../change";
 import { useAction, useIdentity, useRoute } from "../hooks";
 import { Busy, Card, Command, Field, Loading, Table, Title, Trouble } from "../parts";
 import { bytes, distance, moment } from "../words";
+import { Archives } from "./archives";
 import type { Props } from "./tab";
 
 const KEPT = "The offer keeps the last five of each service, also after it is erased.";
@@ -30,6 +31,7 @@ export const AllBackups = () => (
     <div class="card">
       <List />
     </div>
+    <Archives />
   </>
 );
 
@@ -66,9 +68,12 @@ export function Backups({ name }: Props) {
     </span>
   );
   return (
-    <Card title="Backups" note={KEPT} action={actions}>
-      <List name={name} />
-    </Card>
+    <>
+      <Card title="Backups" note={KEPT} action={actions}>
+        <List name={name} />
+      </Card>
+      <Archives name={name} />
+    </>
   );
 }
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod acting;
+mod archiving;
 mod fleet;
 mod last_backup;
 mod leading;
@@ -21,6 +22,10 @@ pub use access::{
     SetCustomer,
 };
 pub use acting::{Acting, Action, Note, NoteOrder, Recall, Repeatable};
+pub use archiving::{
+    FindArchive, GetArchiveStore, IdleArchive, ListArchives, ListIdleArchives, NoteArchive, PruneArchive,
+    SetArchiveStore,
+};
 pub use fleet::{FleetPage, FleetService, ListFleet, UnderWay};
 pub use last_backup::KeepBackup;
 pub use leading::{
@@ -106,6 +111,13 @@ commands! {
     NoteGateway: NoteGateway,
     ListGatewayZones: ListGatewayZones,
     ListSites: ListSites,
+    SetArchiveStore: Acting<SetArchiveStore>,
+    GetArchiveStore: GetArchiveStore,
+    NoteArchive: Fenced<NoteArchive>,
+    FindArchive: FindArchive,
+    ListArchives: ListArchives,
+    ListIdleArchives: ListIdleArchives,
+    PruneArchive: PruneArchive,
     CheckQuota: CheckQuota,
     GetMark: GetMark,
     NoteBackup: NoteBackup,

@@ -121,7 +121,7 @@ pub struct Backup {
     pub time_ms: u64,
     pub bytes: u64,
     pub sha256: Sha256,
-    /// When the offer deletes it, if it was taken for the removal of its service.
+    /// When the offer deletes it, if it was taken for the removal of its service or for an export.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_ms: Option<u64>,
 }
@@ -144,10 +144,10 @@ pub(crate) struct Remembered {
 
 impl Customer {
     /// Adds a backup in place of the oldest one of its service, if that has too many. One that expires
-    /// stays until then.
+    /// stays until then, and displaces none.
     pub(crate) fn keep(&mut self, stored: StoredBackup) {
         let others = self.backups.values().rev().filter(|it| it.backup.service == stored.backup.service);
-        let others = others.filter(|it| it.backup.expires_ms.is_none());
+        let others = others.filter(|it| it.backup.expires_ms.or(stored.backup.expires_ms).is_none());
         for id in Vec::from_iter(others.skip(BACKUPS_KEPT - 1).map(|it| it.backup.id)) {
             self.backups.remove(&id);
         }

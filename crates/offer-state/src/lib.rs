@@ -12,6 +12,7 @@
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
+mod archives;
 mod audit;
 pub mod commands;
 mod customer;
@@ -30,6 +31,7 @@ mod tests;
 mod usage;
 mod values;
 
+pub use archives::{Archive, ArchiveStore, Span, StoredArchive, Until};
 pub use audit::AuditEntry;
 pub use customer::{Backup, Caller, Quota, Role, StoredBackup, Terms, Token};
 pub use health::{Condition, Health};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::archives::Until;
 use crate::values::{Name, Sealed, Sha256, shortened};
 
 const LINES_MAX: usize = 100;
@@ -27,6 +28,16 @@ pub enum Work {
     Restore(Sha256),
     /// Creates the service of its plan with the state of this uploaded backup. No other part of it is used.
     RestoreUpload(Sha256),
+    /// Creates the service with the state and the program that this archive has for a point.
+    RestoreArchive {
+        archive: u64,
+        until: Until,
+    },
+    /// Brings a service that has lost all its replicas back from the end of its archive, with its key.
+    Recover {
+        archive: u64,
+        stays_stopped: bool,
+    },
     /// Takes the replicas to the places of its plan.
     Move,
     /// A `Move` of a stopped service, which runs only meanwhile.
@@ -43,6 +54,8 @@ pub enum Work {
         abandons: bool,
     },
     Backup,
+    /// A `Backup` that expires after an hour.
+    BriefBackup,
     Rescue(Rescue),
     /// An `Apply` or a `Rollback` with choices. A ledger of an earlier release refuses it, whereas it would
     /// ignore a further field.
@@ -173,10 +186,17 @@ impl Work {
 
     /// Whether it has a point at which it can stop. A move is the provider's work.
     pub(crate) fn can_be_cancelled(&self) -> bool {
-        use Work::{Apply, Replace, Request, Restore, RestoreUpload, Rollback, Start};
+        use Work::{Apply, Replace, Request, Restore, RestoreArchive, RestoreUpload, Rollback, Start};
         matches!(
             self.effect(),
-            Apply { .. } | Restore(_) | RestoreUpload(_) | Rollback(_) | Replace(_) | Start | Request { .. }
+            Apply { .. }
+                | Restore(_)
+                | RestoreUpload(_)
+                | RestoreArchive { .. }
+                | Rollback(_)
+                | Replace(_)
+                | Start
+                | Request { .. }
         )
     }
 
@@ -195,14 +215,17 @@ impl Work {
         match self.effect() {
             Work::Apply { .. } => "apply",
             Work::Release(..) => "rehearse",
-            Work::Restore(_) | Work::RestoreUpload(_) => "restore",
+            Work::Restore(_)
+            | Work::RestoreUpload(_)
+            | Work::RestoreArchive { .. }
+            | Work::Recover { .. } => "restore",
             Work::Move | Work::MoveStopped => "move",
             Work::Rollback(_) => "rollback",
             Work::Replace(_) => "replace",
             Work::Start => "start",
             Work::Stop { .. } => "stop",
             Work::Remove { .. } | Work::AfterBackup(_) => "remove",
-            Work::Backup => "backup",
+            Work::Backup | Work::BriefBackup => "backup",
             Work::Rescue(_) => "rescue",
             Work::Request { name, .. } => name,
         }

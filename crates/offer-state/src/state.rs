@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::archives::Archives;
 use crate::customer::{Customer, Quota, Token};
 use crate::leftovers::Leftovers;
 use crate::prices::Prices;
@@ -28,6 +29,8 @@ pub struct Ledger {
     pub(crate) services: BTreeMap<u64, Service>,
     #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
     pub(crate) leftovers: Leftovers,
+    #[serde(default, skip_serializing_if = "Archives::is_empty")]
+    pub(crate) archives: Archives,
     /// By their names.
     pub(crate) servers: BTreeMap<String, Server>,
     /// Until when each counts as served by a public gateway.

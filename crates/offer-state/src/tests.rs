@@ -1,5 +1,6 @@
 //! The rules of the ledger, through its encoded commands.
 
+mod archives;
 mod backups;
 mod provider;
 mod sites;

@@ -2,6 +2,7 @@
 //! document follows from them.
 
 mod accounts;
+mod archives;
 mod backend;
 mod call;
 mod fleet;
@@ -77,10 +78,14 @@ fn all_routes() -> Vec<Route<Server>> {
             "Stops a service, which keeps its state and its room"
         "POST /v1/services/{service}/backup" Own operations::back_up
             "Takes a backup, without keys"
+        "POST /v1/services/{service}/brief-backup" Own operations::back_up_briefly
+            "Takes a backup that stays for an hour and displaces no other, as for an export"
         "POST /v1/services/{service}/backup-and-remove" Own operations::back_up_and_remove
             "Takes a backup that stays for seven days, and deletes the service unless that fails"
         "POST /v1/services/{service}/restore" Own operations::restore
             "Creates a service from a backup, with a new service key"
+        "POST /v1/services/{service}/restore-archive" Own archives::restore_archive
+            "Creates a service from a point in an archive, or continues a stopped one that has lost all replicas"
         "POST /v1/services/{service}/rescue" Own operations::rescue
             "Examines a stopped service that has lost too many replicas, or continues it"
         "GET /v1/operations" View operations::list_operations
@@ -89,6 +94,8 @@ fn all_routes() -> Vec<Route<Server>> {
             "The progress and the outcome of an operation"
         "POST /v1/operations/{operation}/cancel" Own operations::cancel
             "Asks an operation to stop at its next safe point; it may still succeed"
+        "GET /v1/archives" View archives::list_archives
+            "The archives of the customer, with the times that can be restored"
         "GET /v1/backups" Own transfers::list_backups
             "The backups of the customer"
         "GET /v1/backups/{backup}" Own transfers::download_backup

@@ -9,6 +9,7 @@
 //!
 //! `cloud` reads and hashes files without yielding, so each controller has a thread of its own.
 
+mod archiving;
 mod backups;
 mod creation;
 mod evidence;
@@ -17,6 +18,7 @@ mod moving;
 mod operations;
 mod publishing;
 mod reporting;
+mod restoring;
 mod webhooks;
 mod writer;
 
@@ -115,6 +117,7 @@ pub(crate) fn spawn(
             tokio::select! {
                 ended = Box::pin(controller.run()) => ended,
                 Err(failure) = Box::pin(controller.run_webhooks()) => Err(failure),
+                Err(failure) = Box::pin(controller.run_archiver()) => Err(failure),
             }
         };
         runtime.block_on(term.fenced(async {
@@ -197,6 +200,8 @@ impl Controller {
             Work::Apply { .. }
                 | Work::Restore(_)
                 | Work::RestoreUpload(_)
+                | Work::RestoreArchive { .. }
+                | Work::Recover { .. }
                 | Work::Start
                 | Work::Rollback(_)
                 | Work::Request { .. }

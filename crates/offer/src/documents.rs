@@ -4,7 +4,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_offer_state::commands::{Account, Summary};
-use smr_offer_state::{Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token};
+use smr_offer_state::{
+    Archive, Capacity, Interval, Name, Reason, Release, Role, Room, Sha256, Status, Token, Until,
+};
 
 /// In `Accept`, it asks for the text of a command beside its document.
 pub const ANSWER_TYPE: &str = "application/vnd.smrcloud.answer+json";
@@ -116,6 +118,9 @@ pub struct Details {
     pub url: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign_in: Option<crate::web::SignIn>,
+    /// If the provider has named a store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Archive>,
     /// Up to 10 s old, unless the query has `now`.
     pub status: Option<Status>,
     /// The current one first.
@@ -259,6 +264,15 @@ pub struct Uploaded {
 pub struct Restore {
     /// The id of a backup.
     pub backup: u64,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreArchive {
+    /// The id of an archive.
+    pub archive: u64,
+    #[serde(default)]
+    pub until: Until,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]

@@ -14,6 +14,7 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod api;
+mod archives;
 mod blobs;
 mod controller;
 pub mod documents;
@@ -44,6 +45,7 @@ pub mod web;
 
 pub use api::listener::Security;
 pub use api::local::Console;
+pub use archives::{Archiving, StoreSettings};
 pub use files::id_in;
 pub use founding::ledger_at;
 pub use packages::{Index, Packages};

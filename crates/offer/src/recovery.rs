@@ -1,17 +1,18 @@
 //! How an offer survives the loss of its servers and its ledger.
 //!
 //! ```text
-//!   the leader --schedule--> folder --restore--> a new ledger --+
+//!   a source: folder or archive ----restore----> a new ledger --+
 //!                                                               +--resumption--> the offer runs
 //!   the stores that are left --`smrcloud rescue ledger`---------+
 //! ```
 //!
 //! Either way the ledger may have lost its last commands. A census of the places shows what they have done.
 
-mod census;
+pub(crate) mod census;
 mod folder;
 pub(crate) mod restore;
 pub(crate) mod resumption;
 mod schedule;
+pub(crate) mod source;
 
 pub use schedule::Backups;

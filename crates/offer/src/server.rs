@@ -10,6 +10,7 @@ use smr_offer_state::{Plan, Reason, Refusal, Service, Spec};
 use smr_plan::{Blueprint, PlaceKind};
 use tokio::sync::{Notify, Semaphore};
 
+use crate::archives::StoreSettings;
 use crate::blobs::Blobs;
 use crate::files::{self, Files, internal_name};
 use crate::key::Key;
@@ -42,6 +43,8 @@ pub(crate) struct Server {
     /// Asks for the next heartbeat at once, so that the leader finds a new operation.
     pub(crate) news: Notify,
     pub(crate) contact: Mutex<Contact>,
+    /// As the ledger had it at the last look.
+    pub(crate) store: Mutex<Option<Arc<StoreSettings>>>,
     pub(crate) planners: Arc<Semaphore>,
 }
 
@@ -79,6 +82,10 @@ impl Failure {
 impl Server {
     pub(crate) fn contact(&self) -> Contact {
         *self.contact.lock().expect("no holder panics")
+    }
+
+    pub(crate) fn store(&self) -> Option<Arc<StoreSettings>> {
+        self.store.lock().expect("no holder panics").clone()
     }
 
     pub(crate) fn dir_of(&self, service: &Service) -> ServiceDir {

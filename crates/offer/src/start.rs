@@ -20,6 +20,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::api::listener::{Listener, Security};
 use crate::api::tokens::new_token;
+use crate::archives::{Archiving, Keeper, root};
 use crate::blobs::Blobs;
 use crate::files::Files;
 use crate::founding::{self, ledger_dir};
@@ -29,7 +30,9 @@ use crate::ledger::Ledger;
 use crate::machines::Machines;
 use crate::packages::Packages;
 use crate::peers::Peers;
-use crate::recovery::{Backups, restore, resumption};
+use crate::recovery::resumption::{self, Lost};
+use crate::recovery::source::Source;
+use crate::recovery::{Backups, restore};
 use crate::server::{Contact, Failure, SCRATCH_DIR, Server, StartError};
 use crate::web::Domain;
 use crate::web::own_network::OwnNetwork;
@@ -53,7 +56,9 @@ pub struct Config {
     /// A copy of `offer.key`, for the first start of a further server.
     pub join: Option<PathBuf>,
     pub backups: Option<Backups>,
-    /// Whether the offer to `join` is lost, and returns from its `backups`.
+    /// `None`: the offer keeps its store.
+    pub archiving: Option<Archiving>,
+    /// Whether the offer is lost. It returns from its store, or from its `backups` and the key to `join`.
     pub restores: bool,
     /// Where other servers reach this one. `None`: its address towards the ledger, with any port.
     pub peer_address: Option<SocketAddr>,
@@ -113,15 +118,24 @@ async fn start(config: Config) -> Result<Started, Failure> {
     let places = config.places.as_ref().unwrap_or(&this_machine);
     let blobs = Arc::new(Blobs::open(home.path().join("blobs")).map_err(Failure::of)?);
     let (stated, mut warnings) = (config.places.as_deref(), Vec::new());
-    if let Some((copy, backups)) =
-        config.join.as_ref().zip(config.backups.as_ref()).filter(|_| config.restores)
-    {
-        warnings = restore::restore(&home, &blobs, &backups.folder, read_copy(copy)?.secret, stated).await?;
+    let settings = config.archiving.as_ref().and_then(Archiving::settings);
+    let lost = if config.restores && settings.is_some() { Lost::ReturnsFromArchive } else { Lost::Stays };
+    if config.restores {
+        let source = match (settings, config.backups.as_ref().map(|it| &*it.folder), &config.join) {
+            (Some(settings), folder, _) => Source::Store(settings, folder),
+            (None, Some(folder), Some(copy)) => Source::Folder(folder, read_copy(copy)?.secret),
+            _ => return Err(Failure::of("--restore needs --archive, or both --backups and --join")),
+        };
+        warnings = restore::restore(&home, &blobs, &source, stated).await?;
     }
     let KeyFile { secret: key, ledger, .. } =
         match key_file(&home, config.join.as_deref().filter(|_| !config.restores))? {
             Some(file) if file.ledger.is_some() => file,
-            begun => founding::found(&home, begun.map(|file| file.secret), places).await?,
+            begun => {
+                // An offer that exists starts also while its store fails.
+                settings.map_or(Ok(()), |settings| root::check(settings, None))?;
+                founding::found(&home, begun.map(|file| file.secret), places).await?
+            }
         };
     let descriptor = ledger.ok_or_else(|| Failure::of("the ledger has no key"))?;
     let peer_address = config.peer_address.unwrap_or((own_address(&descriptor), 0).into());
@@ -136,6 +150,7 @@ async fn start(config: Config) -> Result<Started, Failure> {
         domain: config.domain,
         relay_generation: config.relay_generation,
         own_network: OwnNetwork::new(config.private_hosts, &[config.listen.ip(), peer_address.ip()]),
+        store: Mutex::default(),
         news: Notify::new(),
         machines: Machines::new(config.grace),
         planners: Arc::new(Semaphore::new(PLANNERS)),
@@ -144,13 +159,20 @@ async fn start(config: Config) -> Result<Started, Failure> {
         key,
         blobs,
     });
-    let token = register(&server, places, stated.is_some(), config.adds_token, &mut warnings).await?;
+    let token = register(&server, places, stated.is_some(), config.adds_token, lost, &mut warnings).await?;
+    let mut archiving = config.archiving;
+    if let Some(stated) = archiving.take_if(|_| lost == Lost::ReturnsFromArchive) {
+        // The credentials in the ledger may have ended with the machines.
+        server.machines.note_ledger_is_current();
+        stated.apply(&server).await?;
+    }
     let known = server.ledger.call(ListPlaces { except: None }).await?;
     warnings.extend(machine::warnings(&Vec::from_iter(known.iter().filter_map(planning::definition))));
     tokio::spawn(server.peers.clone().serve(peer_listener));
     let name = format!("{}:{}:{}", id(server.home.path())?, peer_address.ip(), server.home.path().display());
     let mut leadership = Leadership::new(server.clone(), name, peer_address.to_string());
     leadership.beat().await;
+    Keeper::spawn(server.clone(), archiving, config.backups.as_ref()).map_err(Failure::of)?;
     config.backups.map_or(Ok(()), |backups| backups.spawn(server.clone())).map_err(Failure::of)?;
     Ok(Started { url: listener.url(), token, warnings, server, listener, leadership, _lock: lock })
 }
@@ -161,6 +183,7 @@ async fn register(
     places: &[Place],
     are_stated: bool,
     adds_token: bool,
+    lost: Lost,
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>, Failure> {
     let (dir, provider) = (ledger_dir(&server.home), Name::provider());
@@ -203,7 +226,7 @@ async fn register(
             "an offer keeps its kind of places for good: `ssh`, `kubernetes`, or this machine",
         ));
     }
-    warnings.extend(resumption::resume(server, are_stated.then_some(places)).await?);
+    warnings.extend(resumption::resume(server, are_stated.then_some(places), lost).await?);
     if are_stated || known.is_empty() {
         // A drained place stays until its replicas have left, so a file need not list a lost machine.
         let mut leaving = server.ledger.call(ListPlaces { except: None }).await?;

@@ -11,6 +11,7 @@ use smr_offer_state::{Name, Sealed, Service, Sha256};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use crate::archives;
 use crate::founding::ledger_dir;
 use crate::growth;
 use crate::key::KeyFile;
@@ -67,6 +68,9 @@ async fn keep_up(
     copied: &mut Option<Sealed>,
     grown: &mut Option<Instant>,
 ) -> Result<(), Failure> {
+    if let Err(error) = archives::refresh(server).await {
+        warn!(%error, "cannot read the settings of the archives");
+    }
     let ledger = itself(server).await?;
     let files = ledger.stored.as_ref().map(|stored| stored.files.clone());
     if !server.contact().leads && files != *copied && server.restore(&ledger).await? {

@@ -2,6 +2,7 @@
 
 use futures_util::future::{Either, select};
 use smr_cloud::restore::{Backup, RestoredUsers, restore};
+use smr_cloud::users::Users;
 use smr_cloud::{DeployOptions, ProgramSource, Progress};
 use smr_plan::Blueprint;
 
@@ -22,7 +23,7 @@ impl Restore<'_> {
     /// # Errors
     /// The original still runs, the passphrase is wrong, or it was cancelled. Nothing is left then.
     pub async fn begin(self, service: &Service<'_>) -> Result<DeployOptions, Error> {
-        let &Service { home, provider, options, follower, .. } = service;
+        let &Service { home, options, follower, .. } = service;
         let RestoredUsers { mut users, may_be_outdated, later_web } =
             RestoredUsers::find(home, self.backup.record(), options).map_err(Error::failed)?;
         if may_be_outdated && service.customer.is_some() && !users.api_keys.is_empty() {
@@ -41,6 +42,15 @@ impl Restore<'_> {
                         again; apply the current description";
             follower.progress(Progress::Warning { text: text.to_owned() });
         }
+        self.begin_with(users, service).await
+    }
+
+    /// As [`Restore::begin`], for a caller that knows the current API keys and revocations.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn begin_with(self, users: Users, service: &Service<'_>) -> Result<DeployOptions, Error> {
+        let &Service { home, provider, options, follower, .. } = service;
         let options = &DeployOptions { users, ..options.clone() };
         let Some(passphrase) = self.passphrase else {
             for verb in self.backup.paused_verbs() {

@@ -158,6 +158,7 @@ impl Action for RemoveCustomer {
             );
         }
         ledger.customers.remove(&name);
+        ledger.archives.give_up(&name);
         ledger.tokens.retain(|_, token| token.customer != name);
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::state::Ledger;
 use crate::values::{Name, shortened};
 
 /// With these limits a reply fits into 512 KiB, even if JSON has to escape each byte of its texts.
-const PAGE: usize = 150;
+const PAGE: usize = 100;
 const TEXT_BYTES_MAX: usize = 200;
 
 /// The next services from this id on.
@@ -42,6 +42,10 @@ pub struct FleetService {
     /// How many failures it tolerates less than planned.
     pub missing: usize,
     pub operation: Option<UnderWay>,
+    /// While it runs and the offer has a store.
+    pub archive_lag_ms: Option<u64>,
+    /// Why its archive is not written.
+    pub archive_trouble: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
@@ -87,6 +91,7 @@ fn listed(service: &Service, ledger: &Ledger) -> FleetService {
     let (status, short) = (service.status.as_ref(), |text: &String| shortened(text.clone(), TEXT_BYTES_MAX));
     let operations = ledger.customers.get(&service.customer).map(|customer| &customer.operations);
     let operation = service.open.as_ref().and_then(|open| operations?.get(&open.operation));
+    let archive = ledger.archives.written_by(service);
     FleetService {
         customer: service.customer.clone(),
         name: service.name.clone(),
@@ -98,5 +103,7 @@ fn listed(service: &Service, ledger: &Ledger) -> FleetService {
         observed_ms: status.map(|it| it.observed_ms),
         obstacle: status.and_then(|it| it.obstacle.as_ref()).map(short),
         operation: operation.map(|it| UnderWay { id: it.id, kind: it.kind.clone(), began_ms: it.began_ms }),
+        archive_lag_ms: archive.map(|it| ledger.now_ms.saturating_sub(it.complete_ms)),
+        archive_trouble: archive.and_then(|it| it.trouble.clone()),
     }
 }

@@ -17,6 +17,8 @@ use crate::values::shortened;
 
 pub const LEASE_MS: u64 = 15_000;
 
+const BRIEF_BACKUP_MS: u64 = 3_600_000;
+
 const OBSTACLE_BYTES_MAX: usize = 300;
 
 /// Says that a server runs. It renews the lease of `epoch`, or else takes a lease that is free.
@@ -188,12 +190,17 @@ impl Write for Finish {
             service.spec.upload = None;
         }
         if outcome.error.is_none()
-            && let (Work::Apply { .. } | Work::Restore(_) | Work::RestoreUpload(_), Some(plan)) =
-                (open.work.effect(), open.plan)
+            && let (
+                Work::Apply { .. } | Work::Restore(_) | Work::RestoreUpload(_) | Work::RestoreArchive { .. },
+                Some(plan),
+            ) = (open.work.effect(), open.plan)
         {
             (service.spec, service.is_created) = (plan.spec, true);
         }
         let service = service.clone();
+        if let (&Work::RestoreArchive { archive, .. }, None) = (&open.work, &outcome.error) {
+            ledger.archives.inherit(archive, &service);
+        }
         if let Some((sha256, bytes, blueprint)) = outcome.backup.take() {
             let backup = Backup {
                 id: ended,
@@ -201,7 +208,7 @@ impl Write for Finish {
                 time_ms: now_ms,
                 bytes,
                 sha256,
-                expires_ms: None,
+                expires_ms: (open.work == Work::BriefBackup).then_some(now_ms + BRIEF_BACKUP_MS),
             };
             // The backup has the program.
             let stored =
@@ -212,6 +219,7 @@ impl Write for Finish {
         operation(ledger, &service, ended)?.end(outcome, now_ms);
         if is_gone {
             ledger.services.remove(&id);
+            ledger.archives.outlast(&service, now_ms);
             ledger.leftovers.erase(id, ledger.places.keys());
             ledger.customer(&service.customer)?.services.remove(&service.name);
         }

@@ -83,6 +83,10 @@ impl Command for Resume {
                 (open.work, open.plan) = (Work::Stop { abandons: false }, None);
                 continue;
             }
+            if service.open.as_ref().is_some_and(|open| matches!(open.work, Work::Recover { .. })) {
+                // An interrupted resumption has opened it. It touches no service that has a replica.
+                continue;
+            }
             endings.extend(service.open.as_ref().map(|open| Finish {
                 service: service.id,
                 operation: open.operation,

@@ -140,7 +140,7 @@ impl Submit {
             }
             None => {}
         }
-        if matches!(self.work, Work::Backup | Work::AfterBackup(_)) {
+        if matches!(self.work, Work::Backup | Work::BriefBackup | Work::AfterBackup(_)) {
             check_backups(own)?;
         }
         let Some(Plan { spec, footprint, .. }) = &self.plan else { return Ok(()) };
@@ -156,7 +156,7 @@ impl Submit {
             );
         }
         let (id, before) = (known.map(|it| it.id), known.map(Service::reserved).unwrap_or_default());
-        if !matches!(self.work, Work::Move | Work::MoveStopped | Work::Rescue(_)) {
+        if !matches!(self.work, Work::Move | Work::MoveStopped | Work::Rescue(_) | Work::Recover { .. }) {
             check_quota(ledger, customer, known, footprint)?;
         }
         check_room(ledger, &ledger.taken(id), &before, footprint)
@@ -171,7 +171,7 @@ impl Submit {
             ));
         }
         match (self.work.effect(), service.state()) {
-            (Work::Restore(_) | Work::RestoreUpload(_), _) => {
+            (Work::Restore(_) | Work::RestoreUpload(_) | Work::RestoreArchive { .. }, _) => {
                 Err(format!("there is a service {name} already; restore under another name"))
             }
             (Work::Move | Work::Replace(_) | Work::Start, State::Running) => Ok(()),
@@ -180,11 +180,12 @@ impl Submit {
             }
             (Work::Remove { .. }, _)
             | (Work::Apply { .. }, State::Creating | State::Running)
-            | (Work::Rollback(_) | Work::Backup | Work::Request { .. }, State::Running)
+            | (Work::Rollback(_) | Work::Backup | Work::BriefBackup | Work::Request { .. }, State::Running)
             | (Work::Stop { .. } | Work::Release(..), State::Running | State::Stopped)
-            | (Work::Apply { .. } | Work::Start | Work::Rescue(_) | Work::MoveStopped, State::Stopped) => {
-                Ok(())
-            }
+            | (
+                Work::Apply { .. } | Work::Start | Work::Rescue(_) | Work::MoveStopped | Work::Recover { .. },
+                State::Stopped,
+            ) => Ok(()),
             (Work::Request { name, .. }, State::Stopped) if REVOCATIONS.contains(&name.as_str()) => Ok(()),
             (_, State::Creating) => Err(format!("the creation of {name} has failed; apply or remove it")),
             (_, State::Stopped) => Err(format!("{name} is stopped; start it first")),

@@ -92,3 +92,23 @@ fn an_uploaded_backup_makes_only_a_new_service_of_its_customer_within_the_quota(
     });
     assert_eq!(refusals, [Some(Reason::Conflict), Some(Reason::Conflict), Some(Reason::OverQuota), None]);
 }
+
+#[test]
+fn a_brief_backup_displaces_none_and_expires() {
+    let mut world = World::new();
+    world.apply("ann", "shop", &[]).unwrap();
+    let service = world.find("ann", "shop").unwrap().id;
+    for work in std::iter::repeat_n(Work::Backup, 5).chain([Work::BriefBackup]) {
+        let operation = world.submit("ann", "shop", work, None).unwrap();
+        let outcome = Outcome { backup: Some((digest(1), 1, Sealed(String::new()))), ..Outcome::default() };
+        world
+            .call(Fenced { epoch: 1, write: Finish { service, operation, outcome, is_gone: false } })
+            .unwrap();
+    }
+    let kept = [0, DAY_MS / 24].map(|ms| {
+        world.now_ms += ms;
+        world.beat("first", Some(1));
+        world.call(ListBackups { customer: name("ann") }).unwrap().len()
+    });
+    assert_eq!(kept, [6, 5]);
+}

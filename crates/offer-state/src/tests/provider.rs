@@ -45,5 +45,5 @@ fn the_pages_of_the_fleet_have_each_service_once() {
         counts.push(page.services.len());
         next = page.next;
     }
-    assert_eq!(counts, [150, 150, 100]);
+    assert_eq!(counts, [100; 4]);
 }

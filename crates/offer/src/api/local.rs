@@ -197,6 +197,7 @@ async fn get_service(call: Call, _: Query<DetailsQuery>) -> Result<Versioned<Det
         verbs,
         consumers,
         url: None,
+        archive: None,
         sign_in: None,
     };
     Ok(Versioned(0, details))

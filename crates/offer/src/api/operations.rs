@@ -41,6 +41,10 @@ pub(super) async fn back_up(call: Call, (): ()) -> Result<Accepted, Error> {
     submit(&call, Work::Backup).await
 }
 
+pub(super) async fn back_up_briefly(call: Call, (): ()) -> Result<Accepted, Error> {
+    submit(&call, Work::BriefBackup).await
+}
+
 pub(super) async fn restore(call: Call, Json(Restore { backup }): Json<Restore>) -> Result<Accepted, Error> {
     let call = &call;
     call.submit(|_| async move {

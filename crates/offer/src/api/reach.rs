@@ -7,7 +7,7 @@ use super::call::Call;
 use crate::documents::Error;
 
 /// These routes show nothing of a service, or check the reach of the token themselves.
-const CHECKING: [&str; 12] = [
+const CHECKING: [&str; 13] = [
     "/v1/account",
     "/v1/uploads",
     "/v1/plans",
@@ -15,6 +15,7 @@ const CHECKING: [&str; 12] = [
     "/v1/operations",
     "/v1/operations/{operation}",
     "/v1/operations/{operation}/cancel",
+    "/v1/archives",
     "/v1/backups",
     "/v1/backups/{backup}",
     "/v1/prices",

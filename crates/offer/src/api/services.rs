@@ -40,6 +40,7 @@ pub(super) async fn get_service(
     let site = sites::of(&call.server, &service)?;
     let details = Details {
         url: sites::url(&call.server, site.as_ref()),
+        archive: super::archives::current(&call).await?,
         sign_in: site.and_then(|site| site.sign_in),
         service: Summary::of(&service),
         hour: service.meter.hour.intervals(),

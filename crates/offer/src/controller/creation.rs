@@ -84,7 +84,7 @@ impl Controller {
     }
 
     /// No client has got the descriptor of an unfinished service, so none has stored anything in it.
-    async fn erase_unfinished(&self, on: &Target<'_>) -> Result<(), Failure> {
+    pub(super) async fn erase_unfinished(&self, on: &Target<'_>) -> Result<(), Failure> {
         self.take_down(Down::ERASE, on).await.map(drop)
     }
 

@@ -107,6 +107,13 @@ impl Controller {
                 self.prepare(service, open, blueprint, on).await?;
                 self.restore_upload(file, blueprint, on).await
             }
+            &Work::RestoreArchive { archive, until } => {
+                Box::pin(self.restore_archive(archive, until, &plan()?, on)).await
+            }
+            &Work::Recover { archive, stays_stopped } => {
+                let outcome = self.recover(archive, &plan()?, on).await?;
+                if stays_stopped { self.take_down(Down::STOP, on).await } else { Ok(outcome) }
+            }
             Work::Move => Ok(Wish::Group(Box::new(plan()?)).run(on).await?.into()),
             Work::MoveStopped => self.move_stopped(&plan()?, on).await,
             Work::Start => {
@@ -135,7 +142,7 @@ impl Controller {
                 }
                 Box::pin(self.execute(service, &Open { work: (**removal).clone(), ..open.clone() }, on)).await
             }
-            Work::Backup => self.back_up(on).await,
+            Work::Backup | Work::BriefBackup => self.back_up(on).await,
             Work::Rescue(asked) => rescue(asked, planned.clone(), on).await,
             Work::Release(..) | Work::Rollback(_) | Work::Replace(_) | Work::Request { .. } => {
                 Err(Failure::of(

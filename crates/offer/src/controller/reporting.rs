@@ -13,7 +13,7 @@ use super::Controller;
 use crate::server::Failure;
 use crate::views;
 
-const REPORT_EVERY: Duration = Duration::from_secs(10);
+pub(super) const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// Between two reports, however much changes.
 const REPORT_PAUSE: Duration = Duration::from_secs(1);

@@ -20,6 +20,9 @@ const BACKUP_OLD_AFTER_MS: u64 = DAY_MS + HOUR_MS;
 /// A backup follows each change.
 const UNSAVED_MS_MAX: u64 = 5 * MINUTE_MS;
 
+/// It covers the change of a leader, and the time between two of its reports.
+const ARCHIVE_LAG_MS_MAX: u64 = 2 * MINUTE_MS;
+
 /// An alert without its subject.
 type Finding = (Severity, &'static str, String);
 
@@ -42,7 +45,10 @@ impl Fleet {
                 .obstacle
                 .as_ref()
                 .map(|why| (Warning, "move_blocked", format!("it cannot move: {why}")));
-            add(&service.full_name(), &[self.health(service), self.stuck(service), obstacle]);
+            add(
+                &service.full_name(),
+                &[self.health(service), self.stuck(service), obstacle, archive(service)],
+            );
         }
         alerts.sort_by_key(|alert| alert.severity);
         Fleet { alerts, ..self }
@@ -60,7 +66,7 @@ impl Fleet {
 
     fn backup(&self) -> Option<Finding> {
         let text = match self.backed_up_ms.map(|time_ms| self.age_ms(time_ms)) {
-            None => "the ledger has no backup; start the servers with --backups".to_owned(),
+            None => "the ledger has no backup; start the servers with --archive or --backups".to_owned(),
             Some(..=BACKUP_OLD_AFTER_MS)
                 if self.unsaved_since_ms.is_none_or(|it| self.age_ms(it) <= UNSAVED_MS_MAX) =>
             {
@@ -102,6 +108,18 @@ impl Fleet {
             format!("its operation {} ({}) began {age} ago", open.id, open.kind),
         ))
     }
+}
+
+fn archive(service: &FleetService) -> Option<Finding> {
+    let why = service.archive_trouble.as_ref().map(|why| format!(": {why}"));
+    Some(match service.archive_lag_ms? {
+        ..=ARCHIVE_LAG_MS_MAX => (Warning, "archive_fails", format!("its archive has a failure{}", why?)),
+        ms => (
+            Warning,
+            "archive_lags",
+            format!("its archive is {} behind{}", span(ms), why.unwrap_or_default()),
+        ),
+    })
 }
 
 /// A drained place without replicas may be switched off.
@@ -164,6 +182,7 @@ mod tests {
             "services": [{
                 "customer": "ann", "name": "kv", "state": "running", "verdict": "healthy", "summary": "",
                 "observed_ms": NOW_MS, "obstacle": null, "missing": 0,
+                "archive_lag_ms": ARCHIVE_LAG_MS_MAX, "archive_trouble": null,
                 "operation": { "id": 1, "kind": "apply", "began_ms": NOW_MS - STUCK_AFTER_MS },
             }],
         });
@@ -187,6 +206,8 @@ mod tests {
             ("/services/0/verdict", json!("degraded"), "warning service_degraded ann/kv"),
             ("/services/0/verdict", json!("stalled"), "critical service_down ann/kv"),
             ("/services/0/observed_ms", json!(0), "warning service_unwatched ann/kv"),
+            ("/services/0/archive_lag_ms", json!(HOUR_MS), "warning archive_lags ann/kv"),
+            ("/services/0/archive_trouble", json!("damage"), "warning archive_fails ann/kv"),
             ("/services/0/obstacle", json!("no room"), "warning move_blocked ann/kv"),
             ("/services/0/operation/began_ms", json!(0), "warning operation_stuck ann/kv"),
         ] {

@@ -44,6 +44,11 @@ impl Fleet {
         for_each("smrcloud_offer_operation_age_seconds", "Age of the open operation of a service.", &|it| {
             Some(seconds_since(it.operation.as_ref()?.began_ms))
         });
+        for_each(
+            "smrcloud_offer_archive_lag_seconds",
+            "Time that the archive of a service may lack.",
+            &|it| Some(it.archive_lag_ms? / 1000),
+        );
         page
     }
 

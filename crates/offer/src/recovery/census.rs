@@ -3,20 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
+use smr_cloud::ServiceDir;
 use smr_cloud::provider::housekeeping::services_at;
 use smr_offer_state::commands::PlaceUse;
 use smr_plan::ServiceName;
 use tracing::warn;
 
+use crate::files::Files;
 use crate::planning;
+use crate::server::runs_here;
 
 const PLACES_AT_A_TIME: usize = 32;
 
 /// By the name of the place. `None` if that has not answered.
-pub(super) struct Census(BTreeMap<String, Option<BTreeSet<ServiceName>>>);
+pub(crate) struct Census(BTreeMap<String, Option<BTreeSet<ServiceName>>>);
 
 impl Census {
-    pub(super) async fn take(places: &[PlaceUse]) -> Census {
+    pub(crate) async fn take(places: &[PlaceUse]) -> Census {
         let asked = Vec::from_iter(places.iter().filter_map(planning::definition).map(|place| async move {
             let services = services_at(&place).await;
             (
@@ -29,6 +32,18 @@ impl Census {
 
     pub(super) fn has_answered(&self, place: &str) -> bool {
         self.0.get(place).is_some_and(Option::is_some)
+    }
+
+    /// Whether no replica of a service is left. A silent place has none only if the provider has given it up.
+    pub(crate) fn finds_lost(&self, dir: &ServiceDir, files: &Files, places: &[PlaceUse]) -> bool {
+        if runs_here(files) {
+            return (0..files.record.replicas.len()).all(|replica| !dir.replica(replica).exists());
+        }
+        let mut own = places
+            .iter()
+            .filter(|it| files.record.blueprint.spread.iter().any(|name| name.as_str() == it.name));
+        self.places_of(dir.name()).is_empty()
+            && own.all(|it| it.place.is_drained || self.has_answered(&it.name))
     }
 
     pub(super) fn services(&self) -> BTreeSet<&ServiceName> {

@@ -1,23 +1,19 @@
-//! Makes a new ledger from the latest backup in the folder. It gets a new service key, so no server or
+//! Makes a new ledger from the latest state in a source. It gets a new service key, so no server or
 //! replica of the previous one can mistake it for its own.
 //!
 //! The key file gets the ledger last. Until then, a repeated restore continues the interrupted one.
 
 use std::future::pending;
-use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
-use std::path::Path;
 
-use smr_cloud::restore::{Backup, BadBackup, find_original};
+use smr_cloud::restore::{Backup, find_original};
 use smr_cloud::{DeployError, DeployOptions, Home, Places, Progress, RecordStore, deploy};
 use smr_offer_state::commands::PlaceUse;
 use smr_os::files::private_dir;
 use smr_plan::Place;
-use smr_text::time::utc;
-use smr_wire::Timestamp;
 use tracing::info;
 
 use super::census::Census;
-use super::folder::{Folder, Index, Stamp};
+use super::source::Source;
 use crate::blobs::Blobs;
 use crate::founding::{self, ledger_dir};
 use crate::key::{self, Key, KeyFile};
@@ -36,8 +32,7 @@ fn is_restored(home: &Home) -> bool {
 pub(crate) async fn restore(
     home: &Home,
     blobs: &Blobs,
-    root: &Path,
-    key: Key,
+    source: &Source<'_>,
     stated: Option<&[Place]>,
 ) -> Result<Vec<String>, Failure> {
     let own = KeyFile::read(&home.path().join(key::FILE)).map_err(Failure::of)?;
@@ -50,8 +45,8 @@ pub(crate) async fn restore(
         };
         return is_restored(home).then(Vec::new).ok_or_else(used);
     }
-    let (folder, dir, mut warnings) = (Folder::new(root, &key), ledger_dir(home), Vec::new());
-    let (index, backup) = latest(&folder, &mut warnings)?;
+    let (dir, mut warnings) = (ledger_dir(home), Vec::new());
+    let (key, index, backup) = source.latest(home, &mut warnings)?;
     let mut places = candidates(&index.places, stated);
     let earlier = index.places.iter().filter(|old| places.iter().all(|place| place.name != old.name));
     let all = Vec::from_iter(earlier.chain(&places).cloned());
@@ -70,16 +65,7 @@ pub(crate) async fn restore(
         None if places.is_empty() => return Err(Failure::of("no place answers; name others with --places")),
         None => founding::first_plan(&key, &places)?,
     };
-    for name in index.blobs.iter().filter(|name| !blobs.path(name).exists()) {
-        match folder.fetch(name, blobs).await {
-            Err(error) if matches!(error.kind(), NotFound | InvalidData) => {
-                warnings.push(format!("the program or backup {name} is not restored: {error}"));
-            }
-            fetched => {
-                fetched.map_err(|error| Failure::of(format!("cannot copy the file {name}: {error}")))?;
-            }
-        }
-    }
+    source.copy_blobs(&key, &index, blobs, &mut warnings).await?;
     // Only a home with this file deploys for machines that customers share.
     let unfinished = KeyFile { is_being_restored: true, ..KeyFile::new(key.clone(), None) };
     unfinished.write(home.path()).map_err(Failure::of)?;
@@ -97,44 +83,6 @@ pub(crate) async fn restore(
     let descriptor = dir.record().map_err(Failure::of)?.and_then(|record| record.descriptor);
     KeyFile::new(key, descriptor).write(home.path()).map_err(Failure::of)?;
     Ok(warnings)
-}
-
-/// The latest backup that is whole.
-fn latest(folder: &Folder, warnings: &mut Vec<String>) -> Result<(Index, Backup), Failure> {
-    let none = |why: String| {
-        Failure::of(format!("there is no backup of this offer in {}: {why}", folder.dir.display()))
-    };
-    for stamp in folder.stamps().map_err(|error| none(error.to_string()))? {
-        match read(folder, stamp)? {
-            Ok(found) => {
-                warnings.push(format!(
-                    "the offer continues from its backup of {} UTC. Tokens that were revoked later are valid again",
-                    utc(Timestamp(stamp.time_ms))
-                ));
-                return Ok(found);
-            }
-            Err(why) => warnings.push(format!("the backup {} is skipped: {why}", stamp.name())),
-        }
-    }
-    Err(none(warnings.pop().unwrap_or_else(|| "none was completed".to_owned())))
-}
-
-/// The inner error says how the file is damaged. Any other error may pass, and is no reason to give up the
-/// changes that only this backup has.
-fn read(folder: &Folder, stamp: Stamp) -> Result<Result<(Index, Backup), String>, Failure> {
-    let failed = |why: String| {
-        Failure::of(format!(
-            "cannot read the backup {}: {why}. Repeat the command, or move that file away",
-            stamp.name()
-        ))
-    };
-    match folder.open(stamp).map(|(index, file)| (index, Backup::read(Path::new("it"), file))) {
-        Ok((index, Ok(backup))) => Ok(Ok((index, backup))),
-        Ok((_, Err(error @ BadBackup::Damaged { .. }))) => Ok(Err(error.to_string())),
-        Ok((_, Err(error))) => Err(failed(error.to_string())),
-        Err(error) if matches!(error.kind(), InvalidData | UnexpectedEof) => Ok(Err(error.to_string())),
-        Err(error) => Err(failed(error.to_string())),
-    }
 }
 
 /// The `stated` or else the `known` places, with the room that services have there. Their health is outdated.

@@ -10,9 +10,10 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use smr_cloud::adopt::adopt;
 use smr_cloud::{Places, Record};
 use smr_offer_state::commands::{
-    Drain, Fenced, ListPlaces, Load, NoteOrder, PlaceUse, Resume, Resumed, SetPlaces, Store,
+    Drain, Fenced, ListArchives, ListPlaces, Load, NoteOrder, PlaceUse, Resume, Resumed, SetPlaces, Store,
+    Submit,
 };
-use smr_offer_state::{Name, Reason, Service};
+use smr_offer_state::{Name, Reason, Service, Work};
 use smr_plan::Place;
 
 use super::census::Census;
@@ -31,6 +32,14 @@ const REVISION_JUMP_MIN: u64 = 1000;
 const TOO_OLD: &str =
     "the rescued ledger runs an earlier smrcloud: it repeats its open operations, and may use ids again";
 
+/// What becomes of a service that has no replica left.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lost {
+    /// The ledger may be much older than its erasure.
+    Stays,
+    ReturnsFromArchive,
+}
+
 struct Resumption<'a> {
     server: &'a Server,
     epoch: u64,
@@ -39,7 +48,11 @@ struct Resumption<'a> {
 }
 
 /// Does nothing unless the ledger has the record of its predecessor. Returns warnings.
-pub(crate) async fn resume(server: &Server, stated: Option<&[Place]>) -> Result<Vec<String>, Failure> {
+pub(crate) async fn resume(
+    server: &Server,
+    stated: Option<&[Place]>,
+    lost: Lost,
+) -> Result<Vec<String>, Failure> {
     let ledger = itself(server).await?;
     let both = Files::read(&ledger_dir(&server.home))?.zip(server.files_of(&ledger)?);
     let Some((own, _)) = both.filter(|(own, stored)| succeeds(&own.record, &stored.record)) else {
@@ -51,11 +64,17 @@ pub(crate) async fn resume(server: &Server, stated: Option<&[Place]>) -> Result<
     };
     let places = merge_places(server, &own.record.blueprint.places, stated).await?;
     let resumption = Resumption { server, epoch, census: Census::take(&places).await, places };
-    let searches =
-        Vec::from_iter(services.iter().filter(|id| **id != ledger.id).map(|id| resumption.find(*id)));
+    let (mut searches, mut warnings) = (Vec::new(), Vec::new());
+    for &id in services.iter().filter(|id| **id != ledger.id) {
+        // One at a time, because each plan takes room.
+        match if lost == Lost::ReturnsFromArchive { resumption.recover(id).await? } else { None } {
+            Some(warning) => warnings.push(warning),
+            None => searches.push(resumption.find(id)),
+        }
+    }
     let found: Vec<Option<String>> =
         stream::iter(searches).buffered(SERVICES_AT_A_TIME).try_collect().await?;
-    let warnings = Vec::from_iter(found.into_iter().flatten().chain(resumption.strays(&services)));
+    warnings.extend(found.into_iter().flatten().chain(resumption.strays(&services)));
     for words in warnings.iter().cloned().chain(["continue the offer from an earlier state".to_owned()]) {
         server.ledger.act(Name::provider(), NoteOrder(words)).await?;
     }
@@ -64,6 +83,35 @@ pub(crate) async fn resume(server: &Server, stated: Option<&[Place]>) -> Result<
 }
 
 impl Resumption<'_> {
+    /// Opens the restore of a service that has lost all replicas. Returns a warning for such a service.
+    async fn recover(&self, id: u64) -> Result<Option<String>, Failure> {
+        let Resumption { server, census, places, .. } = self;
+        let Some(service) = server.ledger.call(Load { service: id }).await? else { return Ok(None) };
+        let (customer, name, dir) = (&service.customer, &service.name, server.dir_of(&service));
+        let Some(mut files) = server.files_of(&service)?.filter(|it| census.finds_lost(&dir, it, places))
+        else {
+            return Ok(None);
+        };
+        let stays_stopped = std::mem::replace(&mut files.record.stopped, true);
+        self.store(&service, &files).await?;
+        let submit = async {
+            let archives = server.ledger.call(ListArchives(customer.clone())).await?;
+            let archive = archives.iter().find(|it| it.service == *name && it.expires_ms.is_none());
+            let archive = archive.ok_or_else(|| Reason::NotFound.because("it has no archive"))?.id;
+            let (old, places) =
+                (files.record.blueprint, server.ledger.call(ListPlaces { except: Some(id) }).await?);
+            let plan =
+                Some(server.plan_again(&service.spec, move |it| planning::copied(it, &old, &places)).await?);
+            let (version, work) = (Some(service.version), Work::Recover { archive, stays_stopped });
+            server.ledger.act(customer.clone(), Submit { service: name.clone(), version, work, plan }).await
+        };
+        let is_open = service.open.as_ref().is_some_and(|open| matches!(open.work, Work::Recover { .. }));
+        Ok(Some(match if is_open { Ok(()) } else { submit.await.map(drop) } {
+            Ok(()) => format!("{customer}/{name} has lost all replicas, and returns from its archive"),
+            Err(why) => format!("{customer}/{name} has lost all replicas, and is not restored: {why}"),
+        }))
+    }
+
     /// Takes the current record of a service from its agents. Returns a warning if that fails.
     async fn find(&self, id: u64) -> Result<Option<String>, Failure> {
         let Resumption { server, census, .. } = self;

@@ -9,15 +9,16 @@ use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use smr_offer::web::Domain;
-use smr_offer::{Backups, Config, Index, Packages, Security, Started};
-use smr_plan::Place;
-use smr_plan::description::parse_places;
+use smr_offer::{Archiving, Backups, Config, Index, Packages, Security, Started, StoreSettings};
+use smr_plan::description::{DESCRIPTION_BYTES_MAX, parse_places};
+use smr_plan::{ArchivePolicy, Place};
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_transport::outbound::{system_roots, tls};
 
 use super::init::shipped_sdks;
 use crate::arguments::{duration, own_name};
 use crate::output::{Output, Trouble};
+use crate::passphrase::Passphrase;
 use crate::stop::Stop;
 use crate::{input, services};
 
@@ -57,8 +58,16 @@ pub(crate) struct Serve {
     /// The longest time between two backups. One also follows each change.
     #[arg(long, value_name = "DURATION", default_value = "15m", requires = "backups", value_parser = duration(BACKUP_EVERY))]
     backup_every: Duration,
-    /// First restore the offer from its --backups, with any copy of `offer.key` in --join.
-    #[arg(long, requires_all = ["backups", "join"])]
+    /// Archive the ledger and all services, as the section `[backups]` in this file says. Without this flag,
+    /// the offer keeps its store.
+    #[arg(long, value_name = "FILE")]
+    archive: Option<PathBuf>,
+    /// Stop archiving. The store keeps its objects.
+    #[arg(long, conflicts_with = "archive")]
+    no_archive: bool,
+    /// First restore the offer: from its --archive, or from its --backups with any copy of `offer.key` in
+    /// --join.
+    #[arg(long)]
     restore: bool,
     /// Where the other servers reach this one. The default is a free port.
     #[arg(long, value_name = "ADDRESS")]
@@ -124,6 +133,12 @@ impl Serve {
             listen: self.listen,
             join: self.join,
             backups: self.backups.map(|folder| Backups { folder, every: self.backup_every }),
+            archiving: self
+                .archive
+                .as_deref()
+                .map(archiving)
+                .transpose()?
+                .or(self.no_archive.then_some(Archiving::Off)),
             restores: self.restore,
             peer_address: self.peer_address,
             interpreters: self.interpreters,
@@ -163,6 +178,14 @@ impl Serve {
 fn places(file: &std::path::Path) -> Result<Vec<Place>, Trouble> {
     let text = input::text(file, PLACES_BYTES_MAX).map_err(Trouble::new)?;
     parse_places(&text, &file.display().to_string()).map_err(Trouble::in_file)
+}
+
+fn archiving(file: &std::path::Path) -> Result<Archiving, Trouble> {
+    let text = input::text(file, DESCRIPTION_BYTES_MAX).map_err(Trouble::new)?;
+    let mut policy = ArchivePolicy::parse(&text, &file.display().to_string()).map_err(Trouble::in_file)?;
+    policy.anchor(&std::env::current_dir().map_err(Trouble::new)?.join(input::directory_of(file)));
+    let passphrase = Passphrase::Known.read(Some(&policy.passphrase_file))?;
+    Ok(Archiving::To(Box::new(StoreSettings::read(policy, passphrase).map_err(Trouble::new)?)))
 }
 
 fn index(url_or_file: &str) -> Option<Index> {

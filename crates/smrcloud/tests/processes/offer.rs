@@ -1,5 +1,6 @@
 //! `smrcloud serve`, with customers that use the command line and `curl`.
 
+pub(super) mod archives;
 mod backups;
 mod customers;
 mod fleet;

@@ -1,6 +1,7 @@
 //! `restore` at an offer. A backup that the offer keeps needs only its id. Any other file is taken apart
 //! here, into a description, an upload and a state, so that the server checks it like a new service.
 
+mod archive;
 mod description;
 
 use std::fs::File;
@@ -32,7 +33,11 @@ impl At<'_> {
         refuse_flags([
             ("--passphrase-file", restore.passphrase_file.is_some()),
             ("--program", restore.program.is_some()),
+            ("--endpoint, --region or --credentials-file", restore.access.is_stated()),
         ])?;
+        if let Some(code) = self.restore_archive(restore)? {
+            return Ok(code);
+        }
         let id = restore
             .file
             .to_str()

@@ -10,6 +10,7 @@ use smr_offer_state::{Promise, Replica, Risk, Room, State, Status};
 use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 
+use super::super::backups::archive_in_words;
 use super::super::size::{bytes_in_words, cores_in_words};
 use crate::administration::{path, with_fields};
 use crate::offer::Offer;
@@ -58,7 +59,7 @@ fn state(service: &Summary) -> String {
 }
 
 /// What only the offer knows.
-fn remarks(Details { service, status, url, .. }: &Details) -> String {
+fn remarks(Details { service, status, url, archive, .. }: &Details) -> String {
     let Room { millicores, memory_bytes, .. } = service.reserved;
     let reserved =
         format!("It reserves {} cores and {}.", cores_in_words(millicores), bytes_in_words(memory_bytes));
@@ -68,7 +69,11 @@ fn remarks(Details { service, status, url, .. }: &Details) -> String {
     let risks = status.iter().flat_map(|status| &status.risks).filter(|risk| is_of_offer(risk));
     let risks = risks.map(|risk| format!("{} {}", risk.cause, risk.cure));
     let url = url.iter().map(|url| format!("Its URL is {url}"));
-    fitted(&Vec::from_iter(url.chain([reserved]).chain(operation).chain(obstacle).chain(risks)).join("\n"))
+    let archive = archive.iter().map(|archive| format!("Its archive {}", archive_in_words(archive)));
+    fitted(
+        &Vec::from_iter(url.chain([reserved]).chain(archive).chain(operation).chain(obstacle).chain(risks))
+            .join("\n"),
+    )
 }
 
 fn is_of_offer(risk: &Risk) -> bool {

@@ -21,7 +21,7 @@ fn in_python() -> String {
 }
 
 /// The first word of a description is the interpreter of a virtual environment through `PATH`.
-fn with_python() -> Project {
+pub(super) fn with_python() -> Project {
     let mut project = Project::new();
     project.path.insert(1, PYTHON.built("venv/bin"));
     project.write("clinic.py", &clinic());

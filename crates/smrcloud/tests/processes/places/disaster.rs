@@ -8,7 +8,9 @@ use rustix::process::Signal;
 
 use super::{Ssh, keygen, shell};
 use crate::hosts::{Host, Network};
+use crate::processes::archive::s3_server::S3Server;
 use crate::processes::deployed::signal;
+use crate::processes::offer::archives::{name_store, until_archived};
 use crate::processes::offer::scene::{Scene, Server};
 use crate::processes::project::Project;
 use crate::processes::until;
@@ -129,6 +131,58 @@ async fn extended_a_ledger_leaves_lost_machines_and_grows_with_a_fourth_zone() {
     })
     .await;
     scene.run("provider", "customers set bob");
+}
+
+#[tokio::test]
+#[ignore = "needs root, bubblewrap, sshd and weed; .ci/full runs it"]
+async fn extended_an_offer_and_its_services_return_from_a_bucket_and_its_passphrase() {
+    let (mut machines, project) = Machines::start();
+    let store = S3Server::start();
+    name_store(&project, &store.section("offer"));
+    machines.list(&project, &[0, 1, 2]);
+    let (mut scene, first) = Scene::start(project, &flags("archive.toml --places"));
+    let token = scene.customer("ann", "");
+    scene.kv("ann", "shop", "faults = 1\nagainst = 'crash'");
+    scene.kv("ann", "idle", "faults = 0");
+    let key = |scene: &Scene| {
+        scene.json("ann", "descriptor shop")["service_key"].as_str().expect("a key").to_owned()
+    };
+    let before = key(&scene);
+
+    // Only the ledger names the store to this server.
+    scene.urls.clear();
+    let second = scene.serve("second", "--join ../first/offer.key");
+    drop(first);
+    scene.log_in("ann", &token);
+    until_archived(&scene).await;
+    for command in ["call idle put a kept", "down idle", "call shop put a kept"] {
+        scene.run("ann", command);
+    }
+    until_archived(&scene).await;
+    kill(&mut scene, second);
+    for lost in 0..3 {
+        machines.daemons[lost].end(&machines.hosts[lost]);
+        machines.hosts[lost].end_processes();
+    }
+    scene.project.run("rm -r ../first ../second");
+
+    machines.list(&scene.project, &[3, 4]);
+    let fresh = scene.project.output(&format!("{} --listen 127.0.0.1:0", typed("archive.toml --places")));
+    assert!(String::from_utf8_lossy(&fresh.stderr).contains("--restore"));
+    let (began, _third) = (Instant::now(), scene.serve("third", &flags("archive.toml --restore")));
+    scene.log_in("ann", &token);
+    let operations = || scene.json("ann", "operations").to_string();
+    until("the restores have ended", || {
+        operations().contains("restore") && !operations().contains("running")
+    })
+    .await;
+    println!("all is back after {:.0?}\n{}", began.elapsed(), scene.run("provider", "audit"));
+    assert!(!operations().contains("failed"), "{}", operations());
+    assert_eq!(scene.json("ann", "status idle")["service"]["state"], "stopped");
+    scene.run("ann", "up idle");
+    assert_eq!(["shop", "idle"].map(|name| scene.run("ann", &format!("call {name} get a"))), ["kept"; 2]);
+    assert_eq!(key(&scene), before);
+    until_archived(&scene).await;
 }
 
 struct Machines {
