@@ -2,6 +2,7 @@
 //! snapshot code.
 //!
 //! - [`Table`]: entries by key, in order; entries are locked one by one, several in one call, or all at once;
+//! - [`Index`]: the rows of a table by fields of their values;
 //! - [`Cell`]: a single value;
 //! - [`Counter`]: a number;
 //! - [`Sequence`]: numbers for new rows, with gaps;
@@ -101,6 +102,8 @@ mod entry;
 mod events;
 mod head;
 mod held;
+mod import;
+mod index;
 mod journal;
 mod key;
 mod key_range;
@@ -109,7 +112,10 @@ mod migration;
 mod migration_report;
 mod migrator;
 mod online;
+#[doc(hidden)]
+pub mod outline;
 mod page;
+mod paging;
 mod record;
 mod run;
 mod scan;
@@ -142,6 +148,13 @@ pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
 pub(crate) use events::{Room, event_bytes, event_key};
 pub use events::{StreamOptions, is_event_key, stream_entry};
+pub(crate) use index::IndexBuilds;
+pub use index::{
+    INDEX_KEY_BYTES_MAX, INDEXES_NEED_ATOMIC, Index, IndexDefinition, IndexError, IndexReport, JsonField,
+    JsonRange, Query, TextOrder, is_index,
+};
+pub(crate) use import::Imports;
+pub use import::is_of_import;
 pub(crate) use journal::Journal;
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;
@@ -150,6 +163,7 @@ pub(crate) use migration_report::counted;
 pub use migration_report::{MigrationKind, MigrationReport};
 pub(crate) use migrator::Migrator;
 pub(crate) use online::OnlineConversion;
+pub use paging::{Page, Paging, PagingError};
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use sequence::Sequence;
 pub use shown::entry_name;
@@ -178,6 +192,8 @@ pub struct State {
     tables: BTreeMap<String, Arc<Stripes>>,
     /// Each is also one of the `tables`.
     streams: BTreeMap<String, Arc<events::Shared>>,
+    /// Sorted by the names of their containers, which are among the `tables`.
+    indexes: Vec<Arc<index::Indexed>>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.
@@ -253,7 +269,9 @@ impl State {
 
     /// From now on, commands use the containers only through their transactions.
     pub(crate) fn make_atomic(&self) {
-        self.tables.values().for_each(|table| table.make_atomic());
+        for table in self.tables.values() {
+            table.make_atomic(self.indexes_of(&table.name).cloned().collect());
+        }
     }
 
     /// Replaces the journals of all stripes, while no command runs.
@@ -266,12 +284,10 @@ impl State {
     pub(crate) fn contention(&self, keys: &[Vec<u8>]) -> Vec<(Arc<str>, usize)> {
         let queued = |table: &Arc<Stripes>| {
             let prefix = lock_key(&table.name, &[]);
-            (
-                Arc::clone(&table.name),
-                table.queued() + keys.iter().filter(|key| key.starts_with(&prefix)).count(),
-            )
+            let count = table.queued() + keys.iter().filter(|key| key.starts_with(&prefix)).count();
+            (count > 0).then(|| (index::shown_container(&table.name), count))
         };
-        self.tables.values().map(queued).filter(|(_, count)| *count > 0).collect()
+        self.tables.values().filter_map(queued).collect()
     }
 
     /// Bytes of all pages. It takes no lock, so it depends on timing while commands run.

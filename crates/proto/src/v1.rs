@@ -65,6 +65,7 @@ pub struct Declaration {
     ///    2   `atomic`
     ///    3   `migrations`, a STREAM, and a command with `parameters` or `is_private`
     ///    4   a command or a stream with `allow`
+    ///    5   a table with `indexes`, and a stream with `age_ms_max`
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The value of SMRCLOUD_TOKEN.
@@ -242,7 +243,7 @@ pub struct Convert {
     #[prost(bool, tag = "3")]
     pub has_reverse: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Container {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -260,6 +261,13 @@ pub struct Container {
     /// its number stays used if the command has no other effect. A host before release 0.4.0 keeps a plain counter.
     #[prost(bool, optional, tag = "5")]
     pub has_gaps: ::core::option::Option<bool>,
+    /// Only for a TABLE with `json`, and the application must be `atomic`. At most 16, with different names.
+    #[prost(message, repeated, tag = "6")]
+    pub indexes: ::prost::alloc::vec::Vec<Index>,
+    /// The JSON Schema of a value of a table as it is stored, as JSON text. An import takes the types of its
+    /// columns from it. The host does not check values against it.
+    #[prost(string, optional, tag = "7")]
+    pub row_schema: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Nested message and enum types in `Container`.
 pub mod container {
@@ -314,6 +322,71 @@ pub mod container {
         }
     }
 }
+/// Sorts the rows of a table by fields of their values, and then by their keys. The host maintains it.
+///
+/// The order is false, true, numbers by their exact value, and text by its UTF-8 bytes. A row with a missing or
+/// null field is not in the index. The host refuses a command that leaves an array or an object in a field, or
+/// more than 1,024 bytes in the fields and the key of a row.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Index {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 1 to 8 JSON pointers (RFC 6901) into the stored value, such as `/customer` or `/address/city`.
+    #[prost(string, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The host refuses a command at whose end two rows have equal values in all fields.
+    #[prost(bool, tag = "3")]
+    pub unique: bool,
+    /// Empty, or one for each field. An SDK takes them from the types of the fields.
+    #[prost(enumeration = "index::Order", repeated, tag = "4")]
+    pub orders: ::prost::alloc::vec::Vec<i32>,
+}
+/// Nested message and enum types in `Index`.
+pub mod index {
+    /// How the text in a field is compared. Text of another form keeps the order of its bytes, and a query cannot
+    /// name it.
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Order {
+        Bytes = 0,
+        /// By the instant of an RFC 3339 time. Without an offset it is UTC, and a date alone is its midnight.
+        Time = 1,
+        /// As the decimal number that it spells, such as "12.50".
+        Number = 2,
+    }
+    impl Order {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Bytes => "BYTES",
+                Self::Time => "TIME",
+                Self::Number => "NUMBER",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "BYTES" => Some(Self::Bytes),
+                "TIME" => Some(Self::Time),
+                "NUMBER" => Some(Self::Number),
+                _ => None,
+            }
+        }
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Stream {
     /// Whether clients may read and consume it.
@@ -333,6 +406,9 @@ pub struct Stream {
     /// does not check events against it.
     #[prost(string, optional, tag = "5")]
     pub event_schema: ::core::option::Option<::prost::alloc::string::String>,
+    /// The greatest age of an event in agreed time. The host removes older ones.
+    #[prost(uint64, optional, tag = "6")]
+    pub age_ms_max: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Turn {
@@ -504,7 +580,7 @@ pub struct Operation {
     pub container: u32,
     #[prost(
         oneof = "operation::Operation",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -555,6 +631,9 @@ pub mod operation {
         /// An event for a stream, as JSON text of at most 256 KiB. It gets its number when the command commits.
         #[prost(bytes, tag = "16")]
         Append(::prost::alloc::vec::Vec<u8>),
+        /// Result: rows of a table with their keys, and `cursor`. A host before release 0.4.0 fails the command.
+        #[prost(message, tag = "17")]
+        Query(super::Query),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -565,7 +644,7 @@ pub struct Lock {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Entry {
-    /// In a Result, only for `scan` and `scan_back`.
+    /// In a Result, only for `scan`, `scan_back` and `query`.
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", optional, tag = "2")]
@@ -581,6 +660,62 @@ pub struct Scan {
     pub end: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(uint32, optional, tag = "3")]
     pub limit: ::core::option::Option<u32>,
+}
+/// One page of the rows of a table. If the cursor, the limit or a value is not valid, the host aborts the run and
+/// refuses the command with the reason. So an application can pass on what a client has sent.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Query {
+    /// From the last row to the first.
+    #[prost(bool, tag = "3")]
+    pub reverse: bool,
+    /// At least 1. Without it, all rows.
+    #[prost(uint32, optional, tag = "4")]
+    pub limit: ::core::option::Option<u32>,
+    /// Empty for the first page. Otherwise `Result.cursor` of a query with the same rows and direction.
+    #[prost(string, tag = "5")]
+    pub cursor: ::prost::alloc::string::String,
+    #[prost(oneof = "query::Rows", tags = "1, 2")]
+    pub rows: ::core::option::Option<query::Rows>,
+}
+/// Nested message and enum types in `Query`.
+pub mod query {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Rows {
+        /// In the order of the keys. It locks as `scan` does.
+        #[prost(message, tag = "1")]
+        Keys(super::KeyRange),
+        /// In the order of an index. It sees the earlier writes of the run.
+        #[prost(message, tag = "2")]
+        Index(super::IndexRange),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyRange {
+    /// The first key, included.
+    #[prost(bytes = "vec", tag = "1")]
+    pub start: ::prost::alloc::vec::Vec<u8>,
+    /// The end, excluded.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub end: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+/// The rows that meet all of these conditions. A value is JSON text, in the form that its field has in a row.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IndexRange {
+    /// A position in Container.indexes.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    /// The values of the first fields: of none, some or all of them.
+    #[prost(string, repeated, tag = "2")]
+    pub equal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The least value of the next field, included.
+    #[prost(string, optional, tag = "3")]
+    pub start: ::core::option::Option<::prost::alloc::string::String>,
+    /// The end of the values of the next field, excluded.
+    #[prost(string, optional, tag = "4")]
+    pub end: ::core::option::Option<::prost::alloc::string::String>,
+    /// The next field is text that begins with this. It is plain text, not JSON.
+    #[prost(string, optional, tag = "5")]
+    pub starts_with: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Waits on the one key that the run has locked. The run must hold no other lock, and have changed nothing,
 /// unless it is atomic.
@@ -646,6 +781,9 @@ pub struct Result {
     /// One for each operation of the Step before the last, if the Step wants them.
     #[prost(message, repeated, tag = "4")]
     pub earlier: ::prost::alloc::vec::Vec<Result>,
+    /// For `query`: continues after the last of `entries`. Absent if no row follows. It is safe in a URL.
+    #[prost(string, optional, tag = "5")]
+    pub cursor: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod host_client {

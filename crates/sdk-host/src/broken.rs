@@ -12,6 +12,9 @@ pub(crate) enum Broken {
     /// An exception or panic, in the words of the application, and the name of its type.
     #[error("{traceback}")]
     Failed { traceback: String, exception: String },
+    /// The values of a query often come from a client, so the command gets a refusal instead of a fault.
+    #[error("{0}")]
+    Query(String),
     #[error("its result is not valid JSON: {0}")]
     Result(String),
     #[error("it asked for an operation that the container does not have, or that this host does not know")]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use smr_app::host::ATOMIC_NEEDS_STATE;
 use smr_app::state::{STREAMS_NEED_ATOMIC, StreamOptions};
@@ -11,12 +12,14 @@ use smr_proto::v1::migration::Change;
 use smr_proto::v1::{self, Command, Container, Convert, Declaration, Migration, Parameter, Rename};
 use smr_wire::web::Allow;
 
+use crate::import_schemas::RowSchemas;
+use crate::indexes;
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 use crate::rules::Rules;
 
 /// The versions of the protocol. The second one adds `atomic`, the third typed commands, migrations and
-/// streams, the fourth `allow`.
-const VERSIONS: RangeInclusive<u32> = 1..=4;
+/// streams, the fourth `allow`, the fifth indexes and the age of events.
+const VERSIONS: RangeInclusive<u32> = 1..=5;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Declared {
@@ -26,6 +29,7 @@ pub(crate) struct Declared {
     pub(crate) containers: Vec<Container>,
     /// The streams among them that the web can read.
     pub(crate) exposed: Vec<smr_commands::Stream>,
+    pub(crate) row_schemas: RowSchemas,
     pub(crate) keeper: Keeper,
     pub(crate) rules: Rules,
     pub(crate) is_atomic: bool,
@@ -45,11 +49,12 @@ pub(crate) enum Keeper {
 
 impl Declared {
     pub(crate) fn new(declaration: Declaration, builds: Builds, rules: Rules) -> Result<Declared, String> {
+        let checked_indexes = indexes::check(&declaration);
         let Declaration {
             version,
             name,
             commands,
-            containers,
+            mut containers,
             has_fallback,
             own_memory,
             atomic,
@@ -68,7 +73,7 @@ impl Declared {
         }
         check_name(&name)?;
         let keeper = if own_memory { Keeper::Process } else { Keeper::Host };
-        check_containers(&containers, keeper)?;
+        check_containers(&containers, keeper).and(checked_indexes)?;
         let mut exposed = Vec::new();
         for stream in containers.iter().filter(|container| container.kind() == Kind::Stream) {
             let checked = if atomic { stream_options(stream).check() } else { Err(STREAMS_NEED_ATOMIC) };
@@ -93,6 +98,7 @@ impl Declared {
                 builds,
             })?
             .with_strictness(rules.is_strict),
+            row_schemas: RowSchemas::take(&mut containers),
             containers,
             exposed,
             keeper,
@@ -108,6 +114,8 @@ impl Declared {
 pub(crate) fn stream_options(declared: &Container) -> StreamOptions {
     let Some(declared) = &declared.stream else { return StreamOptions::new() };
     let options = declared.bytes_max.into_iter().fold(StreamOptions::new(), StreamOptions::bytes_max);
+    let options =
+        declared.age_ms_max.map(Duration::from_millis).into_iter().fold(options, StreamOptions::age_max);
     let options = if declared.readable || declared.allow.is_some() { options.readable() } else { options };
     if declared.until_acknowledged { options.until_acknowledged() } else { options }
 }
@@ -188,7 +196,7 @@ fn check_migrations(migrations: &[Migration], keeper: Keeper) -> Result<(), Stri
     Ok(())
 }
 
-fn check_name(name: &str) -> Result<(), String> {
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name {
         return Ok(());
     }
@@ -209,7 +217,7 @@ mod tests {
             change(&mut declaration);
             Declared::new(declaration, Builds::One, Rules::ALL).unwrap_err()
         };
-        assert!(refusal(|it| it.version = 5).contains("version 5"));
+        assert!(refusal(|it| it.version = 6).contains("version 6"));
         assert!(
             refusal(|it| (it.atomic, it.own_memory) = (true, true)).contains("an atomic application must")
         );

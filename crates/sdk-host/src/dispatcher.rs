@@ -389,7 +389,6 @@ impl Pending {
 }
 
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a dispatcher has at most one")]
 enum Alone {
     /// The snapshot of the journal.
     Restore,

@@ -17,6 +17,15 @@ pub const COUNT_MAX: u64 = (1 << 53) - 1;
 /// Most commands, and most containers, of an application.
 pub const DECLARED_MAX: usize = 1024;
 
+/// Most indexes of a table. Each write of a row derives its entry in all of them.
+pub const INDEXES_MAX: usize = 16;
+
+/// Most fields of an index.
+pub const INDEX_FIELDS_MAX: usize = 8;
+
+/// Longest JSON pointer to such a field.
+pub const POINTER_BYTES_MAX: usize = 256;
+
 /// Longest name of an application or a container.
 pub const NAME_BYTES_MAX: usize = 64;
 

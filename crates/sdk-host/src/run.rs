@@ -1,10 +1,14 @@
 //! Carries out the operations of one command, as a task of the deterministic scheduler.
 
+mod query;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use smr_app::host::JsonNumbers;
-use smr_app::state::{Cell, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, VALUE_BYTES_MAX, Whole};
+use smr_app::state::{
+    Cell, Index, JsonRange, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, VALUE_BYTES_MAX, Whole,
+};
 use smr_app::text::{Words, write_word};
 use smr_app::{Context, Origin, Timer};
 use smr_commands::{Call, json};
@@ -16,13 +20,14 @@ use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::broken::Broken;
 use crate::declaration::{Declared, stream_options};
+use crate::indexes;
 use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
 
 type Bytes = Vec<u8>;
 
 /// A container that the host keeps for the application.
 pub(crate) enum Container {
-    Entries(Entries),
+    Entries(Box<Entries>),
     Counter(Cell<u64>),
     Sequence(Sequence),
     Stream(Stream<str>),
@@ -32,6 +37,7 @@ pub(crate) enum Container {
 pub(crate) struct Entries {
     declared: v1::Container,
     table: Table<Bytes, Bytes>,
+    indexes: Vec<Index<JsonRange, Bytes, Bytes>>,
 }
 
 impl Container {
@@ -55,7 +61,9 @@ impl Container {
             Kind::Table => state.table(&declared.name),
             Kind::Cell | Kind::Mutex => state.table_in_stripes(&declared.name, 1),
         };
-        Container::Entries(Entries { declared: declared.clone(), table })
+        let definitions = indexes::definitions(declared).expect("the declaration was checked");
+        let indexes = definitions.into_iter().map(|index| state.json_index(&table, index)).collect();
+        Container::Entries(Box::new(Entries { declared: declared.clone(), table, indexes }))
     }
 }
 
@@ -147,6 +155,10 @@ impl<'a> Run<'a> {
                 result.count = Some(sequence.next().await).filter(|next| *next <= COUNT_MAX);
             }
             (Operation::Append(value), Some(Container::Stream(stream))) => stream.append_json(event(&value)?),
+            // Boxed, so that the tasks of other commands do not carry its future.
+            (Operation::Query(query), Some(Container::Entries(of))) => {
+                result = Box::pin(self.query(of, query)).await?;
+            }
             (operation, Some(Container::Entries(of))) => result.entries = self.access(of, operation).await?,
             _ => return Err(Broken::Unknown),
         }

@@ -135,7 +135,10 @@ pub use commands::{Command, Commands, Handler, Refusal};
 #[cfg(feature = "service")]
 pub use smr_app::declared::{Declared, Origin};
 #[cfg(feature = "service")]
-pub use smr_app::state::{Cell, Counter, Migration, Sequence, State, Stream, StreamOptions, Table};
+pub use smr_app::state::{
+    Cell, Counter, Index, Migration, Page, Paging, PagingError, Query, Sequence, State, Stream,
+    StreamOptions, Table,
+};
 #[cfg(feature = "service")]
 pub use smr_app::{
     Application, Context, RestoreError, Rng, Timer, TimerError, TimerState, TimerView, Unavailable, User,

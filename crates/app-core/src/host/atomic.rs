@@ -88,7 +88,13 @@ impl Atomic {
             } else {
                 Access::Write
             };
-            let run = declared::execute(application, context, command);
+            let run = async {
+                let reply = declared::execute(application, context, command).await;
+                match application.state().is_some_and(State::has_indexes) && !is_error(&reply) {
+                    true => Box::pin(with_indexes(reply, activity)).await,
+                    false => reply,
+                }
+            };
             let commits = (context.behaviour() >= Behaviour::V0_4_0).then(|| Arc::clone(&self.commits));
             Some((access, Transaction::attempt(access, context.now(), commits, run).await))
         };
@@ -152,9 +158,17 @@ impl Atomic {
             .unwrap_or_else(delivery::Answer::Refused)
     }
 
-    /// Locks the entries of `corrections`, and excludes commits until the guard is dropped.
-    pub(super) async fn lock_entries(&self, corrections: &[Correction]) -> smr_uds::MutexGuard<'_, ()> {
-        let spans = corrections.iter().map(|entry| Span::Key(lock_key(&entry.table, &entry.key))).collect();
+    /// Locks the entries of `corrections` and the `indexes`, and excludes commits until the guard is dropped.
+    pub(super) async fn lock_entries(
+        &self,
+        corrections: &[Correction],
+        indexes: Vec<Span>,
+    ) -> smr_uds::MutexGuard<'_, ()> {
+        let spans = corrections
+            .iter()
+            .map(|entry| Span::Key(lock_key(&entry.table, &entry.key)))
+            .chain(indexes)
+            .collect();
         let locked = smr_uds::lock_keys(KeyRequest::new(spans, Access::Write)).await;
         locked.expect("the first request of a task never undoes it");
         self.commits.lock().await
@@ -267,6 +281,13 @@ impl Atomic {
     fn conditions(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Arc<Condvar>>> {
         self.conditions.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Completes the indexes in the attempt that has given `reply`. Their refusal replaces it.
+async fn with_indexes(reply: Vec<u8>, activity: &Activity) -> Vec<u8> {
+    let Err(why) = Transaction::complete_indexes().await else { return reply };
+    activity.note_obstacle(TimerState::parked(&why));
+    [ERROR_PREFIX, why.to_string().as_bytes()].concat()
 }
 
 /// The reply of a command without effects, or its refusal.

@@ -142,6 +142,7 @@ impl<A: Application> Inner<A> {
     fn adopt(self: &Arc<Self>, stored: Stored, restores: u64, then: Then<A, ()>) {
         let take = move |host: &Arc<Self>, migrated: Result<Stored, String>| {
             let take = |stored| {
+                let stored = host.state().with_indexes(stored)?;
                 let restored =
                     host.state().restore_migrated(stored).and_then(|()| host.application.restored());
                 restored.map_err(|error| format!("after its migrations, {}", error.reason()))
@@ -257,6 +258,9 @@ async fn convert(converter: Converter, batch: Batch, is_atomic: bool) -> Convert
     let attempt = Transaction::attempt(Access::Write, Timestamp(0), None, converter(batch)).await;
     let waits = |_| Unconverted::new(None, "it waited on a condition".to_owned());
     let (converted, mut effects) = attempt.map_err(waits)?;
+    if effects.has_queried {
+        return Err(Unconverted::new(None, "a migration can use no index; scan the table".to_owned()));
+    }
     if !effects.events.is_empty() {
         return Err(Unconverted::new(None, "a migration can append no event".to_owned()));
     }

@@ -156,8 +156,11 @@ impl Rehearsal {
         if self.behaviour < Behaviour::V0_4_0 {
             read.check_timers()?;
         }
+        let indexes = next.host().containers().map_or(Ok(Vec::new()), |state| {
+            state.examine_indexes(of_application(&self.copy.chunks), &|| next.on_read(0))
+        })?;
         self.run_pending(next)?;
-        Ok(Report { migrations: migrated.migrations, ..read })
+        Ok(Report { migrations: migrated.migrations, indexes, ..read })
     }
 
     fn run_pending(&self, next: &mut dyn Driven) -> Result<(), String> {

@@ -3,7 +3,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{MigrationKind, MigrationReport, counted, shown};
+use crate::state::{IndexReport, MigrationKind, MigrationReport, counted, shown};
 
 /// Most verbs of stranded timers in a report.
 const STRANDED_VERBS_MAX: usize = 64;
@@ -17,6 +17,9 @@ const UNKNOWN: &str = "which is in neither the state, the program nor an earlier
 pub struct Report {
     /// In the order in which they ran.
     pub migrations: Vec<MigrationReport>,
+    /// The indexes that the state does not have yet.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<IndexReport>,
     /// The stored fields that the types of the next program lack.
     pub unknown_fields: Vec<UnknownField>,
     /// The timers that the next program does not take.

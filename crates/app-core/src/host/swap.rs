@@ -25,7 +25,9 @@ pub use self::roots::{Roots, Swappable};
 use super::migrations::unless_panicking;
 use super::tentative::SlotEnd;
 use super::{AnyHost, HostState};
-use crate::state::{Batch, Chunk, Converter, Migrator, OnlineConversion, State, Stored, Unconverted};
+use crate::state::{
+    Batch, Chunk, Converter, IndexBuilds, Migrator, OnlineConversion, State, Stored, Unconverted,
+};
 
 /// How the state reaches the next program. Equal on all replicas.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
@@ -49,6 +51,7 @@ pub struct Transition {
     seen: Stored,
     /// Of the reverser and of the next host, each by the position of the migration.
     conversions: [BTreeMap<usize, OnlineConversion>; 2],
+    indexes: IndexBuilds,
 }
 
 impl Transition {
@@ -67,6 +70,7 @@ impl Transition {
             time,
             seen: Stored::default(),
             conversions: Default::default(),
+            indexes: IndexBuilds::default(),
         }
     }
 
@@ -75,7 +79,7 @@ impl Transition {
         current.containers().is_none_or(|state| state.glance(&mut self.seen))
     }
 
-    /// Converts, checks and hashes the noted rows, as far as that shortens [`Transition::take_over`].
+    /// Converts, indexes, checks and hashes the noted rows, which shortens [`Transition::take_over`].
     ///
     /// # Errors
     /// The next program cannot continue with these rows.
@@ -94,12 +98,13 @@ impl Transition {
         let migrates = |chunks: &[Chunk]| self.next.containers().is_some_and(|it| it.must_migrate(chunks));
         let stored = match roots.application {
             Part::Tables(stored) => stored,
-            Part::Chunks(chunks) if migrates(&chunks) => {
+            Part::Chunks(chunks) if self.reverser.is_some() || migrates(&chunks) => {
                 Stored::read(&chunks).map_err(|it| it.to_string())?
             }
             Part::Chunks(_) => return swappable(&*self.next)?.import(roots),
         };
         let (stored, digest) = self.migrate(stored, on_batch)?;
+        self.next.containers().map_or(Ok(()), |state| self.indexes.check(state))?;
         let mut end = swappable(&*self.next)?.import(Roots { application: Part::Tables(stored), ..roots })?;
         end.changes = digest;
         Ok(end)
@@ -114,7 +119,8 @@ impl Transition {
             let conversions = is_online.then_some(conversions);
             stored = run(&**host, (stored, self.time), reverses, conversions, on_batch)?;
         }
-        let is_unchanged = self.reverser.is_none() && stored.record.len() == record;
+        let had_other_indexes = self.next.containers().is_some_and(|it| self.indexes.pass(it, &mut stored));
+        let is_unchanged = !had_other_indexes && self.reverser.is_none() && stored.record.len() == record;
         let digest = if is_unchanged { Digest::default() } else { stored.digest()? };
         Ok((stored, digest))
     }

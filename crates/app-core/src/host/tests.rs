@@ -4,6 +4,8 @@ mod deadlines;
 mod declared;
 mod determinism;
 mod held_timers;
+mod import;
+mod indexes;
 mod migrations;
 mod reads;
 mod rulings;

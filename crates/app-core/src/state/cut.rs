@@ -17,6 +17,7 @@ use std::sync::Arc;
 use smr_crypto::Digest;
 
 use super::chunk::Chunk;
+use super::index::shown_container;
 use super::page::Page;
 use super::section::Section;
 use super::stored::{Stored, head};
@@ -254,7 +255,7 @@ impl Cut {
     fn name_of(&self, table: usize) -> String {
         match &*self.parts {
             Parts::Tables { stored, .. } => {
-                stored.tables.keys().nth(table).expect("it has a block").to_string()
+                shown_container(stored.tables.keys().nth(table).expect("it has a block")).to_string()
             }
             Parts::Own(_) => String::new(),
         }

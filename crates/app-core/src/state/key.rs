@@ -152,13 +152,19 @@ impl<A: KeyBytes, B: KeyBytes> KeyBytes for (A, B) {
     }
 }
 
-fn pair(first: &[u8], second: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(first.len() + END.len() + second.len());
+pub(super) fn pair(first: &[u8], second: &[u8]) -> Vec<u8> {
+    let mut bytes = escaped(first, END.len() + second.len());
+    bytes.extend(END);
+    bytes.extend_from_slice(second);
+    bytes
+}
+
+/// The first half of a pair without its end, with capacity for `more` bytes.
+pub(super) fn escaped(first: &[u8], more: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(first.len() + more);
     for byte in first {
         if *byte == 0 { bytes.extend(ZERO) } else { bytes.push(*byte) }
     }
-    bytes.extend(END);
-    bytes.extend_from_slice(second);
     bytes
 }
 

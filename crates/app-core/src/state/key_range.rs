@@ -27,7 +27,7 @@ pub(super) fn beginning_with(prefix: &[u8]) -> KeyRange {
 #[derive(Debug, Default)]
 pub(super) struct Interval {
     pub(super) start: Vec<u8>,
-    end: Option<Vec<u8>>,
+    pub(super) end: Option<Vec<u8>>,
 }
 
 impl Interval {

@@ -62,8 +62,8 @@ impl MigrationReport {
     ) -> MigrationReport {
         let reversed = after.record.len() < before.record.len();
         let collection = change.containers()[usize::from(reversed)];
-        let rows = trees(before, collection).iter().map(|tree| tree.load().entries).sum();
-        let changes = |name: &str| changes(trees(before, name), trees(after, name));
+        let rows = before.trees(collection).iter().map(|tree| tree.load().entries).sum();
+        let changes = |name: &str| changes(before.trees(name), after.trees(name));
         let (kind, (changed, removed), changed_elsewhere) = match change {
             Change::Drop(_) => (MigrationKind::Drop, (rows, rows), 0),
             Change::Rename { .. } => (MigrationKind::Rename, (rows, 0), 0),
@@ -115,10 +115,6 @@ impl fmt::Display for MigrationReport {
 
 pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-fn trees<'a>(stored: &'a Stored, collection: &str) -> &'a [Tree] {
-    stored.tables.get(collection).map_or(&[], Vec::as_slice)
 }
 
 /// The number of rows that differ, and of the removed ones among them.

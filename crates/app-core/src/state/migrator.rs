@@ -10,6 +10,7 @@ use std::sync::Arc;
 use smr_wire::Timestamp;
 
 use super::batch::up_to_a_batch;
+use super::index::Detached;
 use super::migration::{Batch, Change, Converted, Converter, Migration, Unconverted};
 use super::migration_report::MigrationReport;
 use super::online::OnlineConversion;
@@ -24,6 +25,7 @@ pub(crate) struct Migrator {
     stored: Stored,
     /// The state before the migration that is under way.
     before: Stored,
+    indexes: Detached,
     time: Timestamp,
     reports: Vec<MigrationReport>,
     direction: Direction,
@@ -66,8 +68,10 @@ impl Migrator {
         Ok(Migrator::new(stored, time, Direction::Back, left))
     }
 
-    fn new(stored: Stored, time: Timestamp, direction: Direction, left: VecDeque<usize>) -> Migrator {
+    fn new(mut stored: Stored, time: Timestamp, direction: Direction, left: VecDeque<usize>) -> Migrator {
+        let indexes = Detached::take(&mut stored);
         Migrator {
+            indexes,
             before: stored.clone(),
             stored,
             time,
@@ -114,6 +118,7 @@ impl Migrator {
         convert: &dyn Fn(&Converter, Batch) -> Converted,
     ) -> Result<Stored, String> {
         if self.left.is_empty() {
+            self.indexes.attach(&mut self.stored);
             return Ok(self.stored);
         }
         while let Some(&index) = self.left.front() {
@@ -141,6 +146,7 @@ impl Migrator {
     /// The result, without empty containers: the next program may declare them in another form.
     pub(crate) fn finish(mut self) -> (Stored, Vec<MigrationReport>) {
         self.stored.tables.retain(|_, trees| has_entries(trees));
+        self.indexes.attach(&mut self.stored);
         (self.stored, self.reports)
     }
 

@@ -154,6 +154,10 @@ impl Page {
         rest.split_at(len)
     }
 
+    pub(super) fn rows(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        (0..self.count()).map(|index| self.entry(index))
+    }
+
     /// The key of the first entry. It is at the beginning of the page, so its start need not be read.
     pub(super) fn first_key(&self) -> &[u8] {
         key_of(&self.bytes)

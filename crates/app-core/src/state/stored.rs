@@ -8,6 +8,7 @@ use smr_crypto::Digest;
 
 use super::chunk::{Chunk, RestoreError};
 use super::head::{self, TableHead};
+use super::index::is_index;
 use super::stripes::{STRIPES_MAX, Stripes};
 use super::tree::Tree;
 
@@ -60,9 +61,9 @@ impl Stored {
         head(self).into_iter().chain(pages).collect()
     }
 
-    /// The digest of all entries, whichever pages they are in.
+    /// The digest of all rows, whichever pages they are in.
     pub(crate) fn digest_of_rows(&self) -> Digest {
-        let rows = self.tables.iter().flat_map(|(name, trees)| {
+        let rows = self.tables.iter().filter(|(name, _)| !is_index(name)).flat_map(|(name, trees)| {
             trees.iter().flat_map(|tree| tree.from(Bound::Unbounded)).map(move |row| (&**name, row))
         });
         rows.fold(Digest::default(), |all, row| {
@@ -83,6 +84,11 @@ impl Stored {
         let trees =
             self.tables.iter().flat_map(|(name, trees)| trees.iter().map(move |tree| (&**name, tree)));
         trees.filter_map(|(name, tree)| Some((name, tree.journal.digest()?))).collect()
+    }
+
+    /// The stripes of a container. An empty one may have none.
+    pub(super) fn trees(&self, container: &str) -> &[Tree] {
+        self.tables.get(container).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn has_entries(&self, container: &str) -> bool {

@@ -4,12 +4,13 @@
 //! commands on neighbouring keys rarely contend, and an entry needs no lock of its own. A command that holds
 //! all stripes excludes phantoms. Atomic commands lock keys instead; see [`super::transaction`].
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use smr_uds::{Condvar, Mutex, MutexGuard};
 
 use super::chunk::RestoreError;
+use super::index::Indexed;
 use super::journal::Journal;
 use super::page::{Fits, Page, Stamp};
 use super::shown::entry_name;
@@ -28,9 +29,9 @@ pub const STRIPES_MAX: u32 = 1 << 10;
 pub(super) struct Stripes {
     pub(super) name: Arc<str>,
     stripes: Box<[Stripe]>,
-    fits: Fits,
-    /// Set before the first command of an atomic application.
-    is_atomic: AtomicBool,
+    pub(super) fits: Fits,
+    /// Set before the first command of an atomic application, and never in another one.
+    indexes: OnceLock<Vec<Arc<Indexed>>>,
 }
 
 pub(super) struct Stripe {
@@ -71,16 +72,20 @@ impl Stripes {
             name: Arc::from(name),
             stripes: (0..count as usize).map(stripe).collect(),
             fits,
-            is_atomic: AtomicBool::new(false),
+            indexes: OnceLock::new(),
         }
     }
 
-    pub(super) fn make_atomic(&self) {
-        self.is_atomic.store(true, Ordering::Relaxed);
+    pub(super) fn make_atomic(&self, indexes: Vec<Arc<Indexed>>) {
+        self.indexes.get_or_init(|| indexes);
     }
 
     pub(super) fn is_atomic(&self) -> bool {
-        self.is_atomic.load(Ordering::Relaxed)
+        self.indexes.get().is_some()
+    }
+
+    pub(super) fn indexes(&self) -> &[Arc<Indexed>] {
+        self.indexes.get().map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn of(&self, key: &[u8]) -> &Stripe {
@@ -91,13 +96,8 @@ impl Stripes {
         &self.stripes[place]
     }
 
-    /// The stripe of a key, by FNV-1a. This hash is short and equal on all machines. It does not resist
-    /// collisions, but a client that crowds one stripe slows down only commands on the same stripe.
     pub(super) fn place_of(&self, key: &[u8]) -> usize {
-        let hash = key.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-            (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        });
-        usize::try_from((hash ^ (hash >> 32)) % self.stripes.len() as u64).expect("fewer than stripes")
+        stripe_of(key, self.stripes.len())
     }
 
     /// Locks all stripes in their order, so that no deadlock is possible.
@@ -255,6 +255,16 @@ impl Stripes {
     pub(super) fn empty(&self) -> Vec<Tree> {
         vec![Tree::default(); self.stripes.len()]
     }
+}
+
+/// The stripe of a key, by FNV-1a. This hash is short and equal on all machines. It does not resist
+/// collisions, but a client that crowds one stripe slows down only commands on the same stripe.
+#[inline]
+pub(super) fn stripe_of(key: &[u8], stripes: usize) -> usize {
+    let hash = key.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+    });
+    usize::try_from((hash ^ (hash >> 32)) % stripes as u64).expect("fewer than stripes")
 }
 
 const AT_REST: &str = "no command runs meanwhile, and none leaks its guard";

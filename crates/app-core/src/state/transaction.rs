@@ -6,6 +6,8 @@
 //!
 //! A transaction on a snapshot reads only that, and locks nothing.
 
+mod indexes;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn};
@@ -17,6 +19,7 @@ use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
 use super::events::Shared;
+use super::index::is_index;
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
 use super::stored::Stored;
 use super::stripes::Stripes;
@@ -63,6 +66,7 @@ struct Progress {
     /// Shared with views. `None` saves most commands an allocation.
     timers: Option<Arc<TimerChanges>>,
     interrupt: Option<Interrupt>,
+    has_queried: bool,
 }
 
 /// What a command has done to one table.
@@ -75,6 +79,10 @@ struct Used {
     written: Arc<Written>,
     /// `None` until the command asks for the load of the table.
     load: Option<RunningLoad>,
+    /// Rows whose entries in indexes are those of an earlier value; `None` for the committed one.
+    unindexed: BTreeMap<Vec<u8>, Option<Option<Vec<u8>>>>,
+    /// In a unique index, the fields of the entries that it has added or removed.
+    unique_fields: BTreeSet<Vec<u8>>,
 }
 
 /// The key locks of a command in one table. A second request would queue behind the commands that wait for
@@ -119,6 +127,8 @@ pub(crate) struct Effects {
     pub(crate) further: Vec<Further>,
     pub(crate) events: Vec<Events>,
     pub(crate) timers: Option<Arc<TimerChanges>>,
+    /// Whether it has read an index.
+    pub(crate) has_queried: bool,
 }
 
 /// What a command appends to one stream.
@@ -172,11 +182,11 @@ impl Transaction {
             transaction.progress().interrupt.take().map_or(polled.map(Ok), |why| Poll::Ready(Err(why)))
         });
         let output = output.await?;
-        let Progress { tables, notified, further, events, timers, .. } =
+        let Progress { tables, notified, further, events, timers, has_queried, .. } =
             std::mem::take(&mut *transaction.progress());
         let written = tables.into_values().map(|used| used.written);
         let written = written.filter(|written| !written.entries.is_empty()).collect();
-        Ok((output, Effects { written, notified, further, events, timers }))
+        Ok((output, Effects { written, notified, further, events, timers, has_queried }))
     }
 
     /// The transaction of the command that this thread polls.
@@ -251,10 +261,14 @@ impl Transaction {
     /// The encoded value of a locked key.
     pub(super) fn read(&self, table: &Arc<Stripes>, key: &[u8]) -> Option<Vec<u8>> {
         let written = self.using(table, |used| used.unguarded(key).entries.get(key).cloned());
-        written.unwrap_or_else(|| match &self.snapshot {
+        written.unwrap_or_else(|| self.committed(table, key))
+    }
+
+    fn committed(&self, table: &Stripes, key: &[u8]) -> Option<Vec<u8>> {
+        match &self.snapshot {
             Some(snapshot) => snapshot.tables[&table.name][table.place_of(key)].get(key).map(<[u8]>::to_vec),
             None => table.of(key).tree.unordered(|tree| tree.get(key).map(<[u8]>::to_vec)),
-        })
+        }
     }
 
     /// The committed entries of a table.
@@ -271,8 +285,11 @@ impl Transaction {
             Ok(value) if value.as_deref().is_none_or(fits) => self.using(table, |used| {
                 let previous = Arc::make_mut(used.unguarded(key)).entries.insert(key.to_vec(), value);
                 if let Some(load) = &mut used.load {
-                    let previous = previous.map(|value| Load::of(key, value.as_deref()));
+                    let previous = previous.as_ref().map(|value| Load::of(key, value.as_deref()));
                     load.uncounted.entry(key.to_vec()).or_insert(previous);
+                }
+                if !table.indexes().is_empty() {
+                    used.unindexed.entry(key.to_vec()).or_insert(previous);
                 }
             }),
             Ok(_) => assert!(smr_uds::executor::is_panicking(), "{TOO_LONG}"),
@@ -381,7 +398,14 @@ const GUARDED: &str = "a command used an entry while it had a guard of that entr
 impl Used {
     fn new(table: &Arc<Stripes>) -> Used {
         let written = Arc::new(Written { stripes: Arc::clone(table), entries: BTreeMap::new() });
-        Used { locked: Locked::default(), guarded: BTreeSet::new(), written, load: None }
+        Used {
+            locked: Locked::default(),
+            guarded: BTreeSet::new(),
+            written,
+            load: None,
+            unindexed: BTreeMap::new(),
+            unique_fields: BTreeSet::new(),
+        }
     }
 
     /// The writes, to use `key`. Two guards of one entry would each write their own value back.
@@ -432,12 +456,14 @@ impl Effects {
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,
-    /// so the caller must hold the lock of commits.
+    /// so the caller must hold the lock of commits. Replicas vote on the log, so it has no derived entries.
     pub(crate) fn store(&mut self, log: &mut Vec<Write>) {
         for Written { stripes, entries } in self.written.drain(..).map(Arc::unwrap_or_clone) {
             for (key, value) in entries {
                 stripes.of(&key).tree.unordered(|tree| tree.store(&key, value.as_deref()));
-                log.push(Write { table: Arc::clone(&stripes.name), key, value });
+                if !is_index(&stripes.name) {
+                    log.push(Write { table: Arc::clone(&stripes.name), key, value });
+                }
             }
         }
     }

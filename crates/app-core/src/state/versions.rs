@@ -8,9 +8,10 @@ use std::sync::{MutexGuard, PoisonError};
 use super::batch::up_to_a_batch;
 use super::cut::Cut;
 use super::head::{Head, read_head};
+use super::index::{IndexBuilds, is_index};
 use super::migration::{Change, Migration};
 use super::stored::Stored;
-use super::{Chunk, RestoreError, Section, State, record};
+use super::{Chunk, RestoreError, Section, State, is_of_import, record};
 
 /// Longest name of a migration.
 pub const MIGRATION_NAME_BYTES_MAX: usize = 64;
@@ -71,11 +72,16 @@ impl State {
             .any(|migration| matches!(migration.change, Change::Convert { .. }))
     }
 
-    /// Whether migrations have to run before commands can use the state in `chunks`.
+    /// Whether migrations have to run, or indexes to change, before commands can use the state in `chunks`.
     pub(crate) fn must_migrate(&self, chunks: &[Chunk]) -> bool {
-        let pending = |head: Head| record::pending(&self.migrations, &head.record);
-        !self.migrations.is_empty()
-            && read_head(chunks).is_ok_and(|head| pending(head).is_ok_and(|left| !left.is_empty()))
+        read_head(chunks).is_ok_and(|head| {
+            let pending = record::pending(&self.migrations, &head.record);
+            pending.is_ok_and(|left| !left.is_empty() || !self.has_indexes_in(&head))
+        })
+    }
+
+    fn has_indexes_in(&self, head: &Head) -> bool {
+        self.has_indexes_of(head.tables.iter().map(|table| table.name.as_str()))
     }
 
     /// The oldest migration that the current program has to reverse before this one can take `chunks`.
@@ -91,7 +97,7 @@ impl State {
         let filled = |chunks| {
             let heads = read_head(chunks).into_iter().flat_map(|head| head.tables);
             let filled = heads.filter(|head| head.blocks.iter().any(|blocks| !blocks.is_empty()));
-            filled.map(|head| head.name).collect::<BTreeSet<String>>()
+            filled.map(|head| head.name).filter(|name| !is_index(name)).collect::<BTreeSet<String>>()
         };
         let (current, reversed) = (filled(current), filled(reversed));
         let is_declared = |name: &&String| self.tables.contains_key(*name);
@@ -128,6 +134,13 @@ impl State {
         Cut::of_tables(stored, self.cuts.fetch_add(1, Ordering::Relaxed))
     }
 
+    /// The result of migrations, with the indexes of this program.
+    pub(crate) fn with_indexes(&self, mut stored: Stored) -> Result<Stored, String> {
+        let mut builds = IndexBuilds::default();
+        builds.pass(self, &mut stored);
+        builds.check(self).map(|()| stored)
+    }
+
     /// Replaces the whole state by the result of migrations, and checks all entries against their types.
     pub(crate) fn restore_migrated(&self, stored: Stored) -> Result<(), RestoreError> {
         let sections =
@@ -142,17 +155,23 @@ impl State {
 
     /// Fails unless the program and the state in `chunks` have come equally far.
     pub(super) fn check_record(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
-        let pending = record::pending(&self.migrations, &read_head(chunks)?.record);
+        let head = read_head(chunks)?;
+        let pending = record::pending(&self.migrations, &head.record);
         match self.migrations[pending.map_err(RestoreError::new)?].first() {
             Some(Migration { name, .. }) => Err(RestoreError::new(format!("migration `{name}` has not run"))),
+            None if !self.has_indexes_in(&head) => {
+                Err(RestoreError::new("it has other indexes than the program"))
+            }
             None => Ok(()),
         }
     }
 
     /// Fails for the state of another application: this one would carry all entries, and begin empty.
     pub(super) fn check_related(&self, stored: &Stored) -> Result<(), RestoreError> {
-        let is_related = self.tables.keys().any(|name| stored.tables.contains_key(name.as_str()));
-        match stored.tables.keys().find(|name| !is_related && stored.has_entries(name)) {
+        let is_related =
+            self.tables.keys().any(|name| !is_index(name) && stored.tables.contains_key(name.as_str()));
+        match stored.tables.keys().find(|name| !is_related && !is_of_import(name) && stored.has_entries(name))
+        {
             Some(name) => Err(RestoreError::new(format!(
                 "the program declares none of its containers, such as `{name}`"
             ))),

@@ -8,6 +8,7 @@ use smr_uds::MutexGuard;
 
 use super::key::{Key, KeyBytes, Prefix};
 use super::key_range::{EVERYTHING, KeyRange, beginning_with, bounds};
+use super::paging::{Page, Paging, PagingError};
 use super::scan::Scan;
 use super::stripes::Stripes;
 use super::transaction::{Transaction, Written};
@@ -78,17 +79,27 @@ impl<K: Key, V: Value> View<K, V> {
 #[derive(Debug)]
 pub struct RangeView<K, V> {
     view: View<K, V>,
+    table: Arc<str>,
     range: KeyRange,
 }
 
 impl<K: Key, V: Value> RangeView<K, V> {
     pub(super) async fn of(table: &Arc<Stripes>, range: KeyRange) -> RangeView<K, V> {
-        RangeView { view: View::of(table, &range).await, range }
+        RangeView { view: View::of(table, &range).await, table: Arc::clone(&table.name), range }
     }
 
     /// The entries, sorted by key. With `rev`, a scan begins at the last one.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (K, V)> {
         Scan::new(&self.view.trees, self.view.written.clone(), self.range.clone())
+    }
+
+    /// One page of the entries.
+    ///
+    /// # Errors
+    /// The cursor or the limit is not valid.
+    pub fn page(&self, paging: Paging<'_>) -> Result<Page<K, V>, PagingError> {
+        let rest = paging.rest(&self.table, self.range.clone())?;
+        Ok(paging.page(&self.table, Scan::new(&self.view.trees, self.view.written.clone(), rest)))
     }
 }
 
@@ -183,6 +194,19 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
     /// The entries whose keys begin with `prefix`, sorted by key.
     pub fn prefix<P: Prefix<K> + ?Sized>(&self, prefix: &P) -> impl DoubleEndedIterator<Item = (K, V)> {
         self.within(beginning_with(&prefix.prefix_bytes()))
+    }
+
+    /// One page of the entries with keys in `range`.
+    ///
+    /// # Errors
+    /// The cursor or the limit is not valid.
+    pub fn page<Q: KeyBytes<Of = K> + ?Sized>(
+        &self,
+        range: impl RangeBounds<Q>,
+        paging: Paging<'_>,
+    ) -> Result<Page<K, V>, PagingError> {
+        let rest = paging.rest(&self.stripes.name, bounds(&range))?;
+        Ok(paging.page(&self.stripes.name, self.within(rest)))
     }
 
     fn within(&self, range: KeyRange) -> impl DoubleEndedIterator<Item = (K, V)> {

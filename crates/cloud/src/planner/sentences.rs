@@ -68,7 +68,7 @@ impl Progress {
         Progress::Warning { text } => format!("warning: {text}"),
         Progress::Parked { verb } => format!("the timers of `{verb}` are parked; `smrcloud timers` retries or cancels them"),
         Progress::WillPause { ms } => format!(
-            "clients will wait about {}.{} s for the conversions, and longer if replicas share their cores",
+            "clients will wait about {}.{} s for the migration, and longer if replicas share their cores",
             ms.div_ceil(100) / 10,
             ms.div_ceil(100) % 10
         ),

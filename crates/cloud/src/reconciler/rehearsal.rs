@@ -128,6 +128,7 @@ impl Administrator<'_> {
         if let Some(report) = &mut self.report {
             report.pause_ms = pause_ms;
             let lines = report.migrations.iter().map(|migration| one_line(&migration.to_string()));
+            let lines = lines.chain(report.indexes.iter().map(|index| one_line(&index.to_string())));
             lines.map(|line| Progress::Rehearsed { line }).for_each(self.on_progress);
             pause_ms
                 .filter(|ms| *ms > 0)
@@ -185,8 +186,8 @@ impl Administrator<'_> {
         };
         if let Some(reversed) = reversed {
             let report = report.get_or_insert_default();
-            (report.migrations, report.pause_ms) =
-                (reversed.migrations, report.pause_ms.and(reversed.pause_ms));
+            report.migrations = reversed.migrations;
+            report.pause_ms = report.pause_ms.zip(reversed.pause_ms).map(|(next, back)| next + back);
         }
         Ok((first.0, Found { report, ..Found::default() }))
     }

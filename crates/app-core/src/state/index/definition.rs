@@ -1,0 +1,119 @@
+//! The definition of an index, as the name of its container.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::INDEX_KEY_BYTES_MAX;
+use super::json::JsonField;
+
+/// Begins the name of the container. The definition follows as JSON.
+const PREFIX: &str = "\0index";
+
+/// All that a state records of an index. One with another definition is another index.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IndexDefinition {
+    /// The container of its rows.
+    pub table: String,
+    /// Among the indexes of that table.
+    pub name: String,
+    /// Whether rows must differ in their fields.
+    pub is_unique: bool,
+    /// Empty for a Rust program, which has a function.
+    pub fields: Vec<JsonField>,
+}
+
+impl IndexDefinition {
+    pub(super) fn new(table: &str, name: &str) -> IndexDefinition {
+        IndexDefinition {
+            table: table.to_owned(),
+            name: name.to_owned(),
+            is_unique: false,
+            fields: Vec::new(),
+        }
+    }
+
+    /// `None` if the container is no index.
+    #[must_use]
+    pub fn of_container(container: &str) -> Option<IndexDefinition> {
+        let (table, name, is_unique, fields): (_, _, _, Vec<_>) =
+            serde_json::from_str(container.strip_prefix(PREFIX)?).ok()?;
+        let fields = fields.into_iter().map(|(pointer, order)| JsonField { pointer, order }).collect();
+        Some(IndexDefinition { table, name, is_unique, fields })
+    }
+
+    /// The key of the row of an entry. `None` if it is no entry of an index.
+    #[must_use]
+    pub fn row_key<'a>(key: &'a [u8], value: &[u8]) -> Option<&'a [u8]> {
+        key.get(usize::from(u16::from_le_bytes(value.try_into().ok()?))..)
+    }
+
+    pub(super) fn container(&self) -> String {
+        let fields = Vec::from_iter(self.fields.iter().map(|field| (&field.pointer, field.order)));
+        format!("{PREFIX}{}", serde_json::json!([self.table, self.name, self.is_unique, fields]))
+    }
+
+    pub(super) fn error(&self, reason: Reason) -> IndexError {
+        IndexError { index: self.to_string(), reason }
+    }
+}
+
+impl fmt::Display for IndexDefinition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "index `{}` of `{}`", self.name, self.table)
+    }
+}
+
+/// Whether a container holds the entries of an index.
+#[doc(hidden)]
+#[must_use]
+pub fn is_index(container: &str) -> bool {
+    container.starts_with(PREFIX)
+}
+
+/// The name of a container for an operator: `TABLE.NAME` for an index.
+pub(crate) fn shown_container(container: &Arc<str>) -> Arc<str> {
+    IndexDefinition::of_container(container)
+        .map_or_else(|| Arc::clone(container), |index| format!("{}.{}", index.table, index.name).into())
+}
+
+/// Why an index refuses a row or a query. Clients get the text, so it has no data of another row.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{index}{} {reason}", if *reason == Reason::Duplicate { "" } else { ":" })]
+pub struct IndexError {
+    index: String,
+    reason: Reason,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(super) enum Reason {
+    #[error("is unique, and another row has the same values")]
+    Duplicate,
+    #[error("field `{pointer}` must be {wanted}")]
+    Field { pointer: String, wanted: &'static str },
+    #[error("field `{0}` is not sorted as text; ask for a range")]
+    NoText(String),
+    #[error("the query names more fields than the index has")]
+    TooManyFields,
+    #[error("the fields and the key of a row have more than {INDEX_KEY_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("a row is not of the declared types")]
+    Types,
+    #[error("its function panicked")]
+    Panicked,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::TextOrder;
+
+    #[test]
+    fn the_name_of_the_container_is_the_definition() {
+        let fields = vec![JsonField { pointer: "/a\"b".to_owned(), order: TextOrder::Time }];
+        let definition = IndexDefinition { fields, ..IndexDefinition::new("t", "i") };
+        assert_eq!(definition.container(), concat!("\0", r#"index["t","i",false,[["/a\"b","time"]]]"#));
+        assert_eq!(IndexDefinition::of_container(&definition.container()), Some(definition));
+    }
+}
