@@ -10,8 +10,9 @@ use smr_text::words::{WIDTH, wrap};
 
 use crate::cost::ProgramCost;
 use crate::description::{
-    Application, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients, Durability, FAULTS_MAX,
-    FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware, Web, Webhook,
+    Application, ArchivePolicy, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients,
+    Durability, FAULTS_MAX, FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware, Web,
+    Webhook,
 };
 use crate::place::{Place, PlaceName};
 use crate::wishes::{Hazard, Wishes};
@@ -128,7 +129,16 @@ impl Blueprint {
     pub fn backup_schedule(&self) -> Option<&BackupSchedule> {
         match self.backups.as_ref()? {
             Backups::Scheduled(schedule) => Some(schedule),
-            Backups::Never => None,
+            Backups::Never | Backups::Archived(_) => None,
+        }
+    }
+
+    /// None: the description asks for no archive.
+    #[must_use]
+    pub fn archive(&self) -> Option<&ArchivePolicy> {
+        match self.backups.as_ref()? {
+            Backups::Archived(policy) => Some(policy),
+            Backups::Never | Backups::Scheduled(_) => None,
         }
     }
 

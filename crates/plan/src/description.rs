@@ -42,6 +42,7 @@
 
 mod admission;
 mod application;
+mod archive;
 mod backups;
 mod clients;
 mod cluster;
@@ -71,6 +72,7 @@ use crate::wishes::Wishes;
 use reader::{Found, Reader, Section};
 
 pub use admission::Fuzzing;
+pub use archive::ArchivePolicy;
 pub(crate) use backups::KEEP_MAX;
 pub use backups::{BackupSchedule, BackupTarget, Backups};
 pub use clients::{BadClientName, ClientName, Clients, NamedClient};

@@ -30,9 +30,9 @@ pub use blueprint::{Blueprint, Choice};
 pub use calibration::Calibration;
 pub use cost::ProgramCost;
 pub use description::{
-    Application, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands, Description,
-    DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, OpenId, ServiceName, StatedRules,
-    Transport, TrustedHardware, Web, Webhook,
+    Application, ArchivePolicy, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands,
+    Description, DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, OpenId, ServiceName,
+    StatedRules, Transport, TrustedHardware, Web, Webhook,
 };
 pub use place::{Cluster, Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
 pub use planner::{Atomicity, Existing, Facts, Prediction, Refusal, plan, predict};

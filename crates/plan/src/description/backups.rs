@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::quoted;
 
+use super::archive::{ArchivePolicy, OWN_KEYS, archive};
 use super::command::words;
 use super::reader::{Found, Reader, Section};
 use super::{Durability, TrustedHardware};
@@ -20,7 +21,7 @@ const KEEP: u16 = 24;
 /// Time limit of a backup, with its command, if the description states none.
 const TIMEOUT_MS: u64 = HOUR_MS;
 
-const DURATION: Quantity =
+pub(super) const DURATION: Quantity =
     Quantity { kind: Kind::Duration, bare: None, range: SECOND_MS..=366 * DAY_MS, example: "1 h" };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,6 +30,19 @@ pub enum Backups {
     Never,
     #[serde(untagged)]
     Scheduled(Box<BackupSchedule>),
+    #[serde(untagged)]
+    Archived(Box<ArchivePolicy>),
+}
+
+impl Backups {
+    /// Makes all paths begin at `base`, the directory of the description.
+    pub fn anchor(&mut self, base: &Path) {
+        match self {
+            Backups::Never => {}
+            Backups::Scheduled(schedule) => schedule.anchor(base),
+            Backups::Archived(policy) => policy.anchor(base),
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -80,6 +94,17 @@ pub(super) fn backups(
 ) -> Option<Backups> {
     let (stated, is_never) =
         (reader.stated(Section::Backups, "every"), reader.says(Section::Backups, "every", "never"));
+    if !is_never {
+        if reader.stated(Section::Backups, "to").is_some() {
+            return archive(reader).map(Box::new).map(Backups::Archived);
+        }
+        for key in OWN_KEYS {
+            if let Some(span) = reader.stated(Section::Backups, key) {
+                let help = "leave it out, or name an archive: to = \"s3://bucket/prefix\"";
+                reader.problem(span, format!("`{key}` needs `to`"), help);
+            }
+        }
+    }
     let every_ms = match wishes.backup_every_ms() {
         _ if is_never => Some(u64::MAX),
         Some(every_ms) if stated.is_none() => Some(every_ms),
@@ -121,7 +146,8 @@ fn target(reader: &mut Reader<'_>) -> Option<BackupTarget> {
         }
         [None, None] if reader.excused(Section::Backups, &["folder", "command"]) => None,
         [None, None] => {
-            let help = "for example: folder = \"backups\", or: command = [\"./upload.sh\"]";
+            let help =
+                "for example: to = \"s3://bucket\", folder = \"backups\", or: command = [\"./upload.sh\"]";
             reader.problem(reader.section(Section::Backups)?, "[backups] does not say where they go", help);
             None
         }
@@ -153,14 +179,14 @@ fn passphrase_file(
     None
 }
 
-fn path(reader: &mut Reader<'_>, key: &'static str) -> Option<PathBuf> {
+pub(super) fn path(reader: &mut Reader<'_>, key: &'static str) -> Option<PathBuf> {
     let Found { value, span } = reader.text(Section::Backups, key)?;
     let help = if value.is_empty() || value.contains(char::is_control) {
         "name a path; a relative one begins at the description"
     } else if value.starts_with(['~', '$']) {
         "no shell expands this path, so write it out"
     } else if value.contains("://") {
-        "this takes a path of this machine; a `command` can upload the backups"
+        "this takes a path of this machine; a `command` can upload the backups, and `to` takes a bucket"
     } else {
         return Some(value.into());
     };
@@ -213,6 +239,7 @@ mod tests {
             ("3", "0", "keep 1 to 1000"),
             ("3", "\"all\"", "must be a whole number"),
             ("folder = \"b\"", "", "does not say where"),
+            ("keep = 3", "keep_for = \"3 days\"", "`keep_for` needs `to`"),
             ("folder", "foldr", "did you mean `folder`"),
             ("folder = \"b\"", "command = []", "names no program"),
             ("folder = \"b\"", "command = \"up\"", "command = [\"./upload.sh\"]"),

@@ -137,7 +137,19 @@ impl Section {
             Section::Access => &["clients"],
             Section::Client => &["key", "may"],
             Section::Settings => &SETTINGS,
-            Section::Backups => &["every", "keep", "folder", "command", "passphrase_file", "timeout"],
+            Section::Backups => &[
+                "every",
+                "keep",
+                "folder",
+                "command",
+                "passphrase_file",
+                "timeout",
+                "to",
+                "keep_for",
+                "endpoint",
+                "region",
+                "credentials_file",
+            ],
             Section::Dev => &["build", "ignore"],
             Section::Web => &[
                 "origins",
@@ -231,6 +243,17 @@ impl<'a> Reader<'a> {
             let message = format!("{} does not belong into a file of places", quoted(key.get_ref()));
             reader.problem(key.span(), message, "the file has only sections [[place]]");
         }
+        reader
+    }
+
+    /// For a file that has only the section `[backups]`. Reports all others.
+    pub(super) fn of_backups(file: &'a str, text: &'a str, document: &'a DeTable<'a>) -> Reader<'a> {
+        let mut reader = Reader::of_root(file, text, document);
+        for (key, _) in document.iter().filter(|(key, _)| key.get_ref() != "backups") {
+            let message = format!("{} does not belong here", quoted(key.get_ref()));
+            reader.problem(key.span(), message, "the file has only the section [backups]");
+        }
+        reader.open(Section::Backups, "backups");
         reader
     }
 
@@ -648,6 +671,11 @@ fn example(section: Section, key: &str) -> &'static str {
         "builtin" => "builtin = \"kv\"",
         "program" => "program = \"target/release/my-service\"",
         "programs" => "programs = [\"build-a/my-service\", \"build-b/my-service\"]",
+        "to" => "to = \"s3://bucket/prefix\"",
+        "keep_for" => "keep_for = \"7 days\"",
+        "endpoint" => "endpoint = \"https://s3.example.org\"",
+        "region" if section == Section::Backups => "region = \"eu-central-1\"",
+        "credentials_file" => "credentials_file = \"s3-credentials\"",
         "command" if section == Section::Backups => "command = [\"./upload.sh\"]",
         "command" => "command = [\"python3\", \"clinic.py\"]",
         "commands" => "commands = [[\"python3\", \"clinic.py\"], [\"./clinic\"]]",

@@ -188,6 +188,9 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
                 // Some keys are only read together with another one.
                 let beside = match *key {
                     "steps" => "primaries = 4\n",
+                    _ if section == Section::Backups && super::archive::OWN_KEYS.contains(key) => {
+                        "to = 's3://b'\n"
+                    }
                     "namespace" | "zone_label" | "storage_class" | "storage" | "pod" => "kubernetes = 'c'\n",
                     _ => "",
                 };

@@ -4,7 +4,7 @@ use smr_text::units::Kind;
 
 use super::{Facts, Refusal, choice};
 use crate::blueprint::Choice;
-use crate::description::{BackupSchedule, BackupTarget, Backups, Description, KEEP_MAX};
+use crate::description::{ArchivePolicy, BackupSchedule, BackupTarget, Backups, Description, KEEP_MAX};
 
 /// A new replica fetches so much under load; see docs/performance.md.
 const BYTES_PER_MS: u64 = 50_000;
@@ -16,6 +16,10 @@ pub(super) fn planned(description: &Description, facts: &Facts) -> Result<Option
         return Ok(backups.clone());
     };
     let existing = facts.existing.as_ref().map(|existing| &existing.blueprint);
+    // An archive meets the smallest loss that a description may ask for.
+    if let Some(archived @ Backups::Archived(_)) = backups.as_ref().or_else(|| existing?.backups.as_ref()) {
+        return Ok(Some(archived.clone()));
+    }
     let mut schedule = match (backups, existing.and_then(|it| Some((it.backup_schedule()?, &it.wishes)))) {
         (Some(Backups::Scheduled(stated)), _) => (**stated).clone(),
         (_, Some((kept, wishes))) if wishes.backup_every_ms() == Some(kept.every_ms) => {
@@ -50,6 +54,16 @@ fn with_period(schedule: &BackupSchedule, every_ms: u64) -> BackupSchedule {
         u16::try_from(needed).unwrap_or(u16::MAX).clamp(keep, KEEP_MAX.max(keep))
     };
     BackupSchedule { every_ms, keep: schedule.keep.map(scaled), ..schedule.clone() }
+}
+
+pub(super) fn archive(policy: &ArchivePolicy) -> Choice {
+    let [every, keep_for] = [policy.every_ms, policy.keep_for_ms].map(|ms| Kind::Duration.show(ms));
+    let because = format!(
+        "encrypted, in {}: the supervisor uploads the log every few seconds, and the changed pages at least \
+         every {every}",
+        policy.to
+    );
+    choice("backups", format!("archive of {keep_for}"), because)
 }
 
 pub(super) fn backups(schedule: &BackupSchedule) -> Choice {

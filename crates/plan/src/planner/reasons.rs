@@ -38,6 +38,7 @@ pub(super) fn choices(blueprint: &Blueprint, protocol: &Profile, description: &D
         )
     }));
     choices.extend(blueprint.backup_schedule().map(backups::backups));
+    choices.extend(blueprint.archive().map(backups::archive));
     choices.extend(intruder::rejuvenation(blueprint));
     choices.extend(blueprint.window_slots.map(|slots| {
         choice(
