@@ -30,6 +30,7 @@ use crate::net::inbox::{Inbox, Sources};
 use crate::net::limits::Limits;
 use crate::net::liveness::Liveness;
 use crate::store::recovery::DiskError;
+use crate::store::tail::{Excerpt, Query};
 use crate::trusted::CoreStatus;
 
 /// Number of valid signatures to cache, so that repeated messages need no second check; about 8 MB.
@@ -94,6 +95,7 @@ pub(crate) enum Control {
     Step(Event),
     /// Asks for the certified snapshot after a slot, or else the newest one.
     Certified(Slot, oneshot::Sender<Certified>),
+    Tail(Query, oneshot::Sender<Excerpt>),
     Dump(oneshot::Sender<Result<(), DiskError>>),
     Stop,
 }

@@ -1,6 +1,7 @@
 //! What enters and leaves a replica: events, effects, messages of peers, and the status.
 
 pub mod effect;
+pub mod ended;
 pub mod gate;
 pub mod message;
 pub mod status;

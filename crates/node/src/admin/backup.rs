@@ -4,6 +4,7 @@
 //!   Snapshot --> certificate and Merkle root; the connection keeps the snapshot
 //!   Leaves   --> a block of the tree's leaves, with its path
 //!   Chunks   --> chunks from a place on, as many as fit
+//!   Lengths  --> the number of chunks of each section
 //!   Genesis
 //! ```
 //!
@@ -26,6 +27,7 @@ use tokio::sync::oneshot;
 
 use crate::admin::operator::Answer;
 use crate::runtime::{Control, Runtime};
+use crate::store::tail::Query;
 
 pub use restored::{RestoreError, Restored};
 
@@ -91,19 +93,37 @@ impl Serving {
                 let leaves = self.held.as_ref().and_then(|(_, held)| held.leaves(block));
                 leaves.map(|leaves| smr_wire::encode(&leaves)).ok_or_else(nothing_there)
             }
-            Question::Chunks { section, chunk } => {
-                let parts =
-                    self.held.as_ref().map(|(_, held)| parts(held, section, chunk)).unwrap_or_default();
-                if parts.is_empty() { Err(nothing_there()) } else { Ok(smr_wire::encode(&parts)) }
-            }
+            Question::Chunks { section, chunk } => return Some(self.chunks(section, chunk, usize::MAX)),
         };
-        Some(match data {
+        Some(self.announce(data))
+    }
+
+    pub(crate) fn chunks(&mut self, section: u32, chunk: u8, sections_max: usize) -> Answer {
+        let mut parts = self.held.as_ref().map(|(_, held)| parts(held, section, chunk)).unwrap_or_default();
+        parts.truncate(sections_max);
+        self.announce(if parts.is_empty() { Err(nothing_there()) } else { Ok(smr_wire::encode(&parts)) })
+    }
+
+    pub(crate) fn lengths(&mut self) -> Answer {
+        self.announce(self.held.as_ref().map(|(_, held)| held.lengths()).ok_or_else(nothing_there))
+    }
+
+    fn announce(&mut self, data: Result<Vec<u8>, String>) -> Answer {
+        match data {
             Ok(data) => {
                 self.data = Some(data);
                 Answer::Data
             }
             Err(why) => Answer::Refused(why),
-        })
+        }
+    }
+
+    /// `None` if the replica is ending.
+    pub(crate) async fn tail(&mut self, runtime: &Runtime, query: Query) -> Option<Answer> {
+        let (reply, excerpt) = oneshot::channel();
+        runtime.control.send(Control::Tail(query, reply)).await.ok()?;
+        self.data = Some(excerpt.await.ok()?.encode(query));
+        Some(Answer::Data)
     }
 
     async fn hold(&mut self, runtime: &Runtime, slot: Slot) -> Option<Held> {

@@ -83,17 +83,28 @@ enum LaterAsk {
     Dump,
     /// Links the two replicas of a planned replacement.
     Pair(Box<smr_replica::Pairing>),
+    /// Reads ended slots for an archive.
+    Tail(crate::store::tail::Query),
+    /// As [`backup::Question::Chunks`], for a reader that wants only some sections.
+    Chunks { section: u32, chunk: u8, sections_max: usize },
+    /// The number of chunks of each section of the kept snapshot.
+    Lengths,
 }
 
 impl LaterAsk {
     /// `None` if the replica is ending.
-    async fn answer(self, runtime: &Runtime) -> Option<Answer> {
+    async fn answer(self, runtime: &Runtime, backup: &mut Serving) -> Option<Answer> {
         match self {
             LaterAsk::AcceptReplay { slot, accepted } => {
                 step(runtime, Event::AcceptReplay { slot, accepted }).await
             }
             LaterAsk::Order(order) => step(runtime, Event::Order(order)).await,
             LaterAsk::Pair(pairing) => step(runtime, Event::Paired(pairing)).await,
+            LaterAsk::Tail(query) => backup.tail(runtime, query).await,
+            LaterAsk::Chunks { section, chunk, sections_max } => {
+                Some(backup.chunks(section, chunk, sections_max))
+            }
+            LaterAsk::Lengths => Some(backup.lengths()),
             LaterAsk::Dump if runtime.genesis.durable => Some(Answer::Refused("it has a store".to_owned())),
             LaterAsk::Dump => {
                 let (reply, written) = oneshot::channel();
@@ -573,7 +584,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
             (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
-                LaterAsk::answer(ask, runtime).await
+                LaterAsk::answer(ask, runtime, &mut backup).await
             }
             (Err(error), _) => Some(Answer::Refused(error.to_string())),
         };

@@ -184,6 +184,7 @@ impl Node {
             unnamed,
             gate: Gate::default(),
             timers: Timers::default(),
+            tail: store::tail::Tail::new(&runtime.addresses.dir, Instant::now()),
             questions: Questions::new(runtime.known().contacts.len(), &runtime.limits, Instant::now())
                 .favouring(runtime.me, &runtime.limits, Instant::now()),
             asker: None,

@@ -18,13 +18,17 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{Answer, Ask, LaterAsk, NodeStatus, Order};
-use crate::admin::backup::Question;
+use crate::admin::backup::{Part, Question};
 use crate::admin::statement::SignedServiceStatement;
 use crate::admin::tuned::Tuned;
 use crate::dir::local::Local;
 use crate::net::channel::{Dialer, Role};
+use crate::store::tail::{Excerpt, Query};
 
 const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+/// Has room for the largest batch.
+const EXCERPT_BYTES_MAX: usize = 72 << 20;
 
 /// A connection to one replica. It proves the administrator's key, and accepts only the replica's channel
 /// key.
@@ -200,9 +204,48 @@ impl Client {
     /// The data that follows the answer to a question for a backup.
     pub(crate) async fn data(&mut self, question: Question) -> Result<Vec<u8>, OperatorError> {
         match self.ask(Ask::Backup(question)).await? {
-            Answer::Data => self.frame().await,
+            Answer::Data => self.frame(ANSWER_BYTES_MAX).await,
             other => Err(unexpected(other)),
         }
+    }
+
+    /// Asks for ended slots. The replica keeps them from the first such question on.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica is of a release before 0.4.0.
+    #[doc(hidden)]
+    pub async fn tail(&mut self, query: Query) -> Result<Excerpt, OperatorError> {
+        self.send(LaterAsk::Tail(query), &Answer::Data).await?;
+        Excerpt::decode(&self.frame(EXCERPT_BYTES_MAX).await?).map_err(OperatorError::Unexpected)
+    }
+
+    /// As [`Client::chunks`], within so many sections. A release before 0.4.0 may send more.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica refuses.
+    #[doc(hidden)]
+    pub async fn chunks_within(
+        &mut self,
+        section: u32,
+        chunk: u8,
+        sections_max: usize,
+    ) -> Result<Vec<Part>, OperatorError> {
+        match self.send(LaterAsk::Chunks { section, chunk, sections_max }, &Answer::Data).await {
+            Err(error) if error.is_unknown() => return self.chunks(section, chunk).await,
+            sent => sent?,
+        }
+        let data = self.frame(ANSWER_BYTES_MAX).await?;
+        smr_wire::decode(&data, data.len()).map_err(|error| OperatorError::Unexpected(error.to_string()))
+    }
+
+    /// Asks for the number of chunks of each section of the kept snapshot.
+    ///
+    /// # Errors
+    /// The connection fails, or the replica is of a release before 0.4.0.
+    #[doc(hidden)]
+    pub async fn lengths(&mut self) -> Result<Vec<u8>, OperatorError> {
+        self.send(LaterAsk::Lengths, &Answer::Data).await?;
+        self.frame(ANSWER_BYTES_MAX).await
     }
 
     async fn ask(&mut self, ask: impl Serialize) -> Result<Answer, OperatorError> {
@@ -216,11 +259,11 @@ impl Client {
         };
         let sent = timeout(self.time_limit, sending).await;
         sent.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
-        self.frame().await
+        self.frame(ANSWER_BYTES_MAX).await
     }
 
-    async fn frame(&mut self) -> Result<Vec<u8>, OperatorError> {
-        let bytes = timeout(self.time_limit, read_frame(&mut self.reader, ANSWER_BYTES_MAX)).await;
+    async fn frame(&mut self, bytes_max: usize) -> Result<Vec<u8>, OperatorError> {
+        let bytes = timeout(self.time_limit, read_frame(&mut self.reader, bytes_max)).await;
         let bytes =
             bytes.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
         bytes.ok_or_else(|| OperatorError::Broken(closed()))
