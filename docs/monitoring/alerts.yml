@@ -215,6 +215,30 @@ groups:
           summary: "the scheduled backup of {{ $labels.service }} is overdue"
           description: "`smrcloud status {{ $labels.service }}` shows the age of the last good one, and the cause."
 
+      - alert: SmrcloudArchiveOverdue
+        expr: smrcloud_service_archive_overdue{job="smrcloud"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "the archive of {{ $labels.service }} is overdue"
+          description: "`smrcloud status {{ $labels.service }}` shows the lag and its cause."
+
+      - alert: SmrcloudArchiveFailing
+        expr: smrcloud_service_archive_failing{job="smrcloud"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the archive of {{ $labels.service }} has a job that fails"
+          description: "`smrcloud status {{ $labels.service }}` names it. The retention may have stopped."
+
+      - alert: SmrcloudArchiveDamaged
+        expr: smrcloud_service_archive_damaged{job="smrcloud"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "the archive of {{ $labels.service }} is damaged"
+          description: "`smrcloud status {{ $labels.service }}` names an object. Times before the next base may be lost."
+
       # The remedy `wait` belongs to an outage before yesterday.
       - alert: SmrcloudPromiseBroken
         expr: smrcloud_service_promise_remedy{job="smrcloud", remedy!="wait"} == 1

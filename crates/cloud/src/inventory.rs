@@ -1,6 +1,7 @@
 //! The facts about a service that runs. [`collection`] asks its machines and replicas, and [`diagnosis`]
 //! concludes from their answers.
 
+pub(crate) mod archive;
 pub(crate) mod backups;
 pub(crate) mod collection;
 pub(crate) mod consumers;

@@ -1,5 +1,6 @@
 //! The stored state of a service: its record, keys and programs.
 
+pub(crate) mod archive;
 pub(crate) mod backups;
 pub(crate) mod blueprint;
 pub(crate) mod builds;

@@ -1,5 +1,6 @@
 //! The supervisor of a service. It runs the loop for as long as the service does, and reports its health.
 
+mod archiver;
 mod backups;
 mod cores;
 mod monitor;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use smr_plan::ServiceName;
 use tokio::time::{Instant, sleep};
 
+use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::collection::collect;
 use crate::inventory::diagnosis::Diagnosis;
@@ -32,6 +34,7 @@ use crate::state::options::DeployOptions;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
 use crate::state::service::ServiceDir;
+use archiver::ArchiverProcess;
 use backups::Backups;
 use cores::CoreLimits;
 use monitor::Monitor;
@@ -120,6 +123,7 @@ impl<'a> Supervision<'a> {
             supervision: self,
             monitor,
             backups,
+            archiver: ArchiverProcess::default(),
             cores: CoreLimits::new(&service),
             events,
             rest_max: Duration::ZERO,
@@ -181,6 +185,7 @@ struct Watcher<'a, 'b> {
     supervision: &'a mut Supervision<'b>,
     monitor: Monitor,
     backups: Backups,
+    archiver: ArchiverProcess,
     cores: CoreLimits,
     events: Events<'a>,
     rest_max: Duration,
@@ -207,6 +212,11 @@ impl Observer for Watcher<'_, '_> {
         if watcher.is_none() {
             self.events.note(self.supervision.take_over());
         }
+        // Also while another command holds the lock of the service.
+        self.archiver
+            .tick(&self.supervision.service, record)
+            .into_iter()
+            .for_each(&mut *self.events.on_event);
         true
     }
 
@@ -226,6 +236,7 @@ impl Observer for Watcher<'_, '_> {
         self.events.note(self.monitor.show(&self.supervision.service, record, &diagnosis, &promises));
         let mut status = ServiceStatus::new(diagnosis, record);
         status.backups = BackupStatus::read(&self.supervision.service, record);
+        status.archive = ArchiveStatus::read(&self.supervision.service, record);
         status.promises = promises;
         let known = std::mem::replace(&mut self.supervision.facts, status.facts());
         let news: Vec<String> =

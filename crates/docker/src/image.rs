@@ -333,11 +333,12 @@ pub fn is_in_base_image() -> bool {
 pub fn command(program: &Path) -> Command {
     let mut header = Vec::new();
     let read = |file: File| file.take(HEADER_BYTES_MAX).read_to_end(&mut header);
-    if !(is_in_base_image() && File::open(program).and_then(read).is_ok() && is_dynamic(&header)) {
-        return Command::new(program);
+    let mut command = Command::new(program);
+    if is_in_base_image() && File::open(program).and_then(read).is_ok() && is_dynamic(&header) {
+        command = Command::new(LOADING[0]);
+        command.args(&LOADING[1..]).arg(program);
     }
-    let mut command = Command::new(LOADING[0]);
-    command.args(&LOADING[1..]).arg(program);
+    smr_os::credentials::withhold(&mut command);
     command
 }
 

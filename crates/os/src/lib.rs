@@ -7,5 +7,6 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 pub mod cgroup;
+pub mod credentials;
 pub mod files;
 pub mod process;

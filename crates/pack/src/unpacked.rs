@@ -93,6 +93,7 @@ impl CommandLine {
             // Each start would compile all packages again.
             command.env_remove("PYTHONDONTWRITEBYTECODE");
         }
+        smr_os::credentials::withhold(&mut command);
         // Python would keep what is printed from the log until a buffer is full.
         command.args(&self.arguments).env("PYTHONUNBUFFERED", "1").envs(&self.env.0);
         command

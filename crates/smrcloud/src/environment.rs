@@ -28,6 +28,18 @@ const KUBECONFIG: &str = "KUBECONFIG";
 /// The authorities that replicas trust when they fetch the keys of a provider.
 const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
 
+/// They find the bucket of an archive, and the file with its credentials.
+const OF_BUCKET: [&str; 6] = [
+    "AWS_ENDPOINT_URL_S3",
+    "AWS_ENDPOINT_URL",
+    "AWS_REGION",
+    "AWS_DEFAULT_REGION",
+    "AWS_PROFILE",
+    CREDENTIALS_FILE,
+];
+
+const CREDENTIALS_FILE: &str = "AWS_SHARED_CREDENTIALS_FILE";
+
 /// Gives this process the variables of the service `name`, if there is one.
 pub(crate) fn enter(name: &str, unset: Unset) -> Result<(), Trouble> {
     // The command itself reports a record that it cannot read.
@@ -86,17 +98,19 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
             Some(BackupSchedule { to: BackupTarget::Command { .. }, .. })
         );
     let has_cluster = blueprint.places.iter().any(|place| place.cluster().is_some());
+    let has_bucket = blueprint.archive().is_some_and(|policy| policy.folder().is_none());
     let is_needed = |name: &&str| match *name {
         PATH => has_command || has_cluster,
         KUBECONFIG => has_cluster,
-        SSL_CERT_FILE => blueprint.web.as_ref().is_some_and(|web| web.provider.is_some()),
+        name if OF_BUCKET.contains(&name) => has_bucket,
+        SSL_CERT_FILE => has_bucket || blueprint.web.as_ref().is_some_and(|web| web.provider.is_some()),
         name => has_engine || COMMON.contains(&name),
     };
     let value = |name: &str| given(name).or_else(|| known.get(name).cloned()).unwrap_or_default();
     let names = names().filter(|name| is_needed(name) || known.contains_key(*name));
     let mut chosen: Variables = names.map(|name| (name.to_owned(), value(name))).collect();
     // Background processes have another working directory.
-    for name in ["DOCKER_CONFIG", "DOCKER_CERT_PATH", SSL_CERT_FILE] {
+    for name in ["DOCKER_CONFIG", "DOCKER_CERT_PATH", SSL_CERT_FILE, CREDENTIALS_FILE] {
         if let Some(Ok(path)) = chosen.get(name).map(std::path::absolute) {
             chosen.insert(name.to_owned(), path.display().to_string());
         }
@@ -114,7 +128,7 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
 
 /// All variables that may be stored. A record sets no others.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    COMMON.into_iter().chain([PATH, KUBECONFIG, SSL_CERT_FILE]).chain(smr_docker::VARIABLES)
+    COMMON.into_iter().chain([PATH, KUBECONFIG, SSL_CERT_FILE]).chain(OF_BUCKET).chain(smr_docker::VARIABLES)
 }
 
 fn of_shell(name: &str) -> Option<String> {

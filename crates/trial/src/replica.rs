@@ -69,6 +69,7 @@ impl Replica {
         let printed = if role == Role::First { program.printed } else { Printed::Hidden };
         let output = || if printed == Printed::Shown { io::stderr().into() } else { Stdio::null() };
         let mut command = Command::new(name);
+        smr_os::credentials::withhold(&mut command);
         command.args(arguments).stdin(OwnedFd::from(other_end)).stdout(output()).stderr(output());
         command.envs(variables).current_dir(dir.unwrap_or(".".into()));
         let schedule = if let Role::Spare(schedule) = role { schedule } else { program.schedule() };

@@ -52,7 +52,7 @@ fn for_customer(service: &Service<'_>, removed: &Removed) -> Answer {
     };
     let (name, endings) = (removed.name.clone(), removed.endings.clone());
     let kept = removed.kept.as_ref().map(|_| "the offer".into());
-    let own = Removed { name, endings, kept, left: Vec::new(), disks: Vec::new() };
+    let own = Removed { name, endings, kept, left: Vec::new(), disks: Vec::new(), archive_lags: false };
     let answer = service.answer(&own, &words(&own));
     Answer { warnings: removed.left.iter().map(warning).collect(), text: fitted(&answer.text), ..answer }
 }
@@ -90,6 +90,7 @@ pub fn words(removed: &Removed) -> String {
         let (dir, replica) = (disk.dir.display(), disk.replica);
         format!("\n{dir} stays, with the keys and data of replica {replica}. Delete it yourself.")
     });
-    let lost: String = left.chain(disks).collect();
+    let lag = removed.archive_lags.then(|| "\nThe archive may lack the last commands.".to_owned());
+    let lost: String = left.chain(disks).chain(lag).collect();
     format!("{} is down: replicas ended: {ended}; {data}{lost}", removed.name)
 }

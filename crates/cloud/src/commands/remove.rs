@@ -123,6 +123,7 @@ async fn remove_locked(
             kept: None,
             left: Vec::new(),
             disks: Vec::new(),
+            archive_lags: false,
         });
     };
     let strangers = if erase { wake_agents(&service, &record, provider).await? } else { 0 };
@@ -150,6 +151,11 @@ async fn remove_locked(
         }
         finish(&service, &record, provider, finish::TIMEOUT).await;
     }
+    let was_running = !record.stopped && places.iter().any(|seen| seen.location.runs());
+    let archive_lags = match was_running && service.has_archiver() {
+        true => !service.await_archive().await,
+        false => was_running && record.blueprint.archive().is_some(),
+    };
     for away in record.abandoned.clone() {
         // The result names those that stay.
         let _ = abandoned::erase(&mut record, &away, provider).await;
@@ -206,7 +212,7 @@ async fn remove_locked(
     if kept.is_none() {
         service.erase()?;
     }
-    Ok(Removed { name: name.clone(), endings, kept, left, disks })
+    Ok(Removed { name: name.clone(), endings, kept, left, disks, archive_lags })
 }
 
 /// Starts the agents that have ended, and returns how many of them do not obey the key of this machine.
@@ -292,6 +298,9 @@ pub struct Removed {
     /// Directories on other disks, which stay with their keys and data. A copy of the service may use them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<Disk>,
+    /// Whether the archive may lack the last commands.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub archive_lags: bool,
 }
 
 #[derive(Debug, thiserror::Error)]

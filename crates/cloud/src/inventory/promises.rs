@@ -17,6 +17,7 @@ use smr_text::replicas::names;
 use smr_text::units::Kind;
 use smr_wire::Timestamp;
 
+use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Verdict;
@@ -88,8 +89,16 @@ impl Promise {
         observations.are_left = diagnosis.watch == super::problem::Watch::Left;
         let unseen_ms = observations.ms_since_seen(clock());
         super::past_outages::note(&mut observations, diagnosis, clock(), unseen_ms);
-        Evidence { record, diagnosis, backups: backups.as_ref(), observations: &observations, now: clock() }
-            .promises()
+        let archive = ArchiveStatus::read(service, record);
+        Evidence {
+            record,
+            diagnosis,
+            backups: backups.as_ref(),
+            archive,
+            observations: &observations,
+            now: clock(),
+        }
+        .promises()
     }
 }
 
@@ -98,6 +107,7 @@ pub(crate) struct Evidence<'a> {
     pub(crate) record: &'a Record,
     pub(crate) diagnosis: &'a Diagnosis,
     pub(crate) backups: Option<&'a BackupStatus>,
+    pub(crate) archive: Option<ArchiveStatus>,
     pub(crate) observations: &'a Observations,
     pub(crate) now: Timestamp,
 }
@@ -260,6 +270,15 @@ impl Evidence<'_> {
     }
 
     fn lose_at_most(&self, promised_ms: u64) -> Finding {
+        if let Some(ArchiveStatus { lag_ms, overdue, failure, .. }) = &self.archive {
+            let (finding, is_broken) = match *lag_ms {
+                Some(ms) => (Finding::measured(Amount::Ms(ms), "lag of the archive"), ms > promised_ms),
+                None => (Finding::unmeasured("the lag of the archive is unknown"), overdue.is_some()),
+            };
+            let why = overdue.as_deref().or(failure.as_deref()).unwrap_or("its uploads take too long");
+            return finding
+                .broken_if(is_broken, || (Remedy::FixBackups, format!("The archive lags: {why}.")));
+        }
         let every_ms = self.record.blueprint.wishes.backup_every_ms().unwrap_or(promised_ms);
         let every = format!("`every = \"{}\"`", Kind::Duration.show(every_ms));
         let Some(backups) = self.backups else {

@@ -17,6 +17,7 @@ use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
+use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::consumers::{consumers, streams};
 use crate::inventory::core_use::CoreUse;
@@ -48,6 +49,8 @@ pub struct ServiceStatus {
     /// `None` if the service has no schedule of backups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
     /// `None` for a built-in application or an image, and while replicas have executed few commands.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cost: Option<CommandCost>,
@@ -184,6 +187,7 @@ impl ServiceStatus {
             rights,
             state,
             backups: None,
+            archive: None,
             promises: Vec::new(),
             drained: record.drained.iter().cloned().collect(),
             is_confined: record.blueprint.is_confined,

@@ -300,7 +300,7 @@ impl Round<'_> {
             }
             _ => {}
         }
-        if asked.backups.is_none() && before.backup_schedule().is_some() {
+        if asked.backups.is_none() && (before.backup_schedule().is_some() || before.archive().is_some()) {
             self.report(Progress::KeepsBackups);
         }
         if asked.web.is_none() && before.web.is_some() {

@@ -181,6 +181,7 @@ pub(super) async fn ask_at(places: &[Place], pack: &Path, shown: &str) -> Result
 
 pub(super) fn asking(program: &Path) -> Command {
     let mut command = Command::new(program);
+    smr_os::credentials::withhold(command.as_std_mut());
     command.arg("name").stdin(Stdio::null()).kill_on_drop(true);
     command
 }

@@ -24,6 +24,8 @@ use smr_node::clock;
 use smr_node::operator::OperatorError;
 use smr_os::files::FileError;
 use smr_plan::{Durability, ServiceName};
+use smr_replica::Genesis;
+use smr_replica::message::Offer;
 use smr_wire::{ReplicaId, ServiceId, Slot};
 use tokio::time::Instant;
 
@@ -81,43 +83,10 @@ pub async fn backup(
     mut on_step: impl FnMut(Step),
 ) -> Result<BackedUp, BackupError> {
     let began = Instant::now();
-    let name = service.name().clone();
-    let id = record.service.ok_or_else(|| ServiceError::NotBegun { name: name.clone() })?;
-    if passphrase.is_some() {
-        check_keys_help(record)?;
-    }
-    // The file has to name the members that certify the state.
-    let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
-    let (faults, with_keys) = (usize::from(record.blueprint.faults), passphrase.is_some());
-    let signer = service.signer(record)?;
-    check_current(service, record, provider).await?;
-    let runs = || Programs::of(service).runs().ok().flatten();
-    let before = runs();
-    on_step(Step::Checkpoint);
-    let mut sources = Sources::open(service, record, faults).await?;
-    let genesis = sources.genesis(id).await?;
-    let keys = match passphrase {
-        None => None,
-        Some(passphrase) => Some(Encrypted::collect(service, record, provider, passphrase).await?),
-    };
-    let has_keys = |replica: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(replica));
-    let without_keys: Vec<ReplicaId> = record.replica_ids().filter(|replica| !has_keys(replica)).collect();
-    if without_keys.len() > faults {
-        return Err(BackupError::KeysMissing { replicas: without_keys });
-    }
-    let offer = sources.agree(&signer, &genesis, &voters).await?;
-    // After a change, the keys and the state might belong to different shares of the service key.
-    let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
-    if !service.record()?.is_some_and(is_same) {
-        return Err(BackupError::Changing);
-    }
-    // The state might be that of another program than the selected one.
-    if runs() != before || before.is_some_and(|runs| runs.staged.is_some()) {
-        return Err(BackupError::Releasing { name });
-    }
+    let Pinned { mut sources, genesis, keys, without_keys, offer, builds } =
+        Pinned::take(service, record, provider, passphrase, || on_step(Step::Checkpoint)).await?;
     let slot = offer.certificate.checkpoint.slot;
     // The state is worth a backup also without its program.
-    let builds = Build::all(service, &record.blueprint);
     let without_program = builds.as_ref().err().cloned();
     let contents = Contents::new(clock(), record);
     let unwritten = |error| FileError::io(path, error);
@@ -131,20 +100,87 @@ pub async fn backup(
         .await?;
     let bytes = writer.finish().map_err(unwritten)?;
     Ok(BackedUp {
-        name,
-        service: id,
+        name: service.name().clone(),
+        service: genesis.service(),
         file: path.to_owned(),
         slot,
         bytes,
-        with_keys,
+        with_keys: keys.is_some(),
         without_keys,
         without_program,
         took_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
     })
 }
 
+/// A certified state that replicas keep for `sources`, with the keys and the program that belong to it.
+pub(super) struct Pinned {
+    pub(super) sources: Sources,
+    pub(super) genesis: Genesis,
+    pub(super) keys: Option<Encrypted>,
+    without_keys: Vec<ReplicaId>,
+    pub(super) offer: Offer,
+    /// Or why they are not on this machine.
+    pub(super) builds: Result<Vec<Build>, String>,
+}
+
+impl Pinned {
+    /// The state has every command that was acknowledged before this call.
+    pub(super) async fn take(
+        service: &ServiceDir,
+        record: &Record,
+        provider: &dyn Provider,
+        passphrase: Option<&str>,
+        on_checkpoint: impl FnOnce(),
+    ) -> Result<Pinned, BackupError> {
+        let name = service.name().clone();
+        let id = record.service.ok_or_else(|| ServiceError::NotBegun { name: name.clone() })?;
+        if passphrase.is_some() {
+            check_keys_help(record)?;
+        }
+        // The file has to name the members that certify the state.
+        let voters = record.voters().filter(|_| record.change.is_none()).ok_or(BackupError::Changing)?;
+        let faults = usize::from(record.blueprint.faults);
+        let signer = service.signer(record)?;
+        check_current(service, record, provider).await?;
+        let runs = || Programs::of(service).runs().ok().flatten();
+        let before = runs();
+        on_checkpoint();
+        let mut sources = Sources::open(service, record, faults).await?;
+        let genesis = sources.genesis(id).await?;
+        let keys = match passphrase {
+            None => None,
+            Some(passphrase) => Some(Encrypted::collect(service, record, provider, passphrase).await?),
+        };
+        let has_keys =
+            |replica: &ReplicaId| keys.as_ref().is_none_or(|keys| keys.replicas.contains_key(replica));
+        let without_keys: Vec<ReplicaId> =
+            record.replica_ids().filter(|replica| !has_keys(replica)).collect();
+        if without_keys.len() > faults {
+            return Err(BackupError::KeysMissing { replicas: without_keys });
+        }
+        let offer = sources.agree(&signer, &genesis, &voters).await?;
+        // After a change, the keys and the state might belong to different shares of the service key.
+        let is_same = |now: Record| now.change.is_none() && now.blueprint.number == record.blueprint.number;
+        if !service.record()?.is_some_and(is_same) {
+            return Err(BackupError::Changing);
+        }
+        // The state might be that of another program than the selected one.
+        if runs() != before || before.is_some_and(|runs| runs.staged.is_some()) {
+            return Err(BackupError::Releasing { name });
+        }
+        Ok(Pinned {
+            sources,
+            genesis,
+            keys,
+            without_keys,
+            offer,
+            builds: Build::all(service, &record.blueprint),
+        })
+    }
+}
+
 /// Some services cannot continue with the keys of a backup, so keys in it would only be a danger.
-fn check_keys_help(record: &Record) -> Result<(), BackupError> {
+pub(super) fn check_keys_help(record: &Record) -> Result<(), BackupError> {
     if record.blueprint.durability == Durability::Memory {
         return Err(BackupError::KeysUseless { why: "it has durability = \"memory\"" });
     }

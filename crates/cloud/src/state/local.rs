@@ -161,7 +161,8 @@ fn has_other_web(here: &Blueprint, asked: &Blueprint) -> bool {
 }
 
 fn has_other_backups(here: &Blueprint, asked: &Blueprint) -> bool {
-    asked.backups.is_some() && asked.backup_schedule() != here.backup_schedule()
+    asked.backups.is_some()
+        && (asked.backup_schedule(), asked.archive()) != (here.backup_schedule(), here.archive())
 }
 
 fn has_other_clients(here: &Blueprint, asked: &Blueprint) -> bool {

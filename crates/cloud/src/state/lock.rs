@@ -34,6 +34,7 @@ pub(super) struct ServiceLock {
 /// Work that one process at a time does for a service, without the lock of the service.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Chore {
+    Archive,
     Backup,
     Creation,
 }
@@ -59,6 +60,7 @@ impl ServiceDir {
         let path = locks.join(self.name().as_str());
         let path = path.with_extension(match chore {
             None => "",
+            Some(Chore::Archive) => "archive",
             Some(Chore::Backup) => "backup",
             Some(Chore::Creation) => "creation",
         });

@@ -56,11 +56,7 @@ impl Backups {
         if matches!(self.service.try_lock_for(Chore::Backup), Ok(None)) {
             return Ok(());
         }
-        // This link leads to the program also after an installation has replaced its file.
-        let mut command = Command::new("/proc/self/exe");
-        command.arg0("smrcloud").args(["scheduled-backup", self.service.name().as_str()]);
-        command.env("SMRCLOUD_HOME", self.service.home()).current_dir("/").process_group(0);
-        let started = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let started = own_command("scheduled-backup", &self.service).stderr(Stdio::piped()).spawn();
         self.child = Some(started.inspect_err(|_| self.failed = Some(Instant::now()))?);
         Ok(())
     }
@@ -77,4 +73,14 @@ impl Backups {
         child.stderr?.read_to_string(&mut error).ok()?;
         Some(error.trim().trim_start_matches("error: ").to_owned()).filter(|error| !error.is_empty())
     }
+}
+
+/// Runs `smrcloud VERB NAME` in a process group of its own.
+pub(super) fn own_command(verb: &str, service: &ServiceDir) -> Command {
+    // This link leads to the program also after an installation has replaced its file.
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("smrcloud").args([verb, service.name().as_str()]);
+    command.env("SMRCLOUD_HOME", service.home()).current_dir("/").process_group(0);
+    command.stdin(Stdio::null()).stdout(Stdio::null());
+    command
 }

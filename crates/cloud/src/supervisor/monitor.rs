@@ -9,6 +9,7 @@ use smr_replica::vitals::RiskKind;
 use tokio::time::Instant;
 
 use super::promises::add_promises;
+use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::links::Link;
@@ -63,6 +64,7 @@ impl Monitor {
         };
         let mut page = page(record, diagnosis);
         add_backups(&mut page, BackupStatus::read(service, record).as_ref());
+        add_archive(&mut page, ArchiveStatus::read(service, record).as_ref());
         add_promises(&mut page, promises);
         *self.seen.lock() = Round { ended: Instant::now(), page, readiness };
         follow_targets(service, &diagnosis.replicas, self.endpoint.as_ref().map(Endpoint::address))
@@ -145,6 +147,23 @@ fn add_backups(page: &mut Exposition, status: Option<&BackupStatus>) {
         ("smrcloud_service_backup_age_seconds", "Age of the last good scheduled backup.", age),
         ("smrcloud_service_backup_overdue", "Whether the scheduled backup is overdue.", overdue),
         ("smrcloud_service_backup_failures", "Scheduled backups that have failed in a row.", failures),
+    ] {
+        let mut gauge = page.gauge(name, help);
+        value.into_iter().for_each(|value| gauge.value(&[], value));
+    }
+}
+
+/// A service without an archive has no values.
+fn add_archive(page: &mut Exposition, status: Option<&ArchiveStatus>) {
+    let lag = status.and_then(|status| status.lag_ms).map(|ms| ms / 1000);
+    let overdue = status.map(|status| u64::from(status.overdue.is_some()));
+    let failing = status.map(|status| u64::from(status.failure.is_some()));
+    let damaged = status.map(|status| u64::from(!status.damage.is_empty()));
+    for (name, help, value) in [
+        ("smrcloud_service_archive_lag_seconds", "Time whose commands the archive may lack.", lag),
+        ("smrcloud_service_archive_overdue", "Whether the log or a base is overdue.", overdue),
+        ("smrcloud_service_archive_failing", "Whether a job of the archiver fails.", failing),
+        ("smrcloud_service_archive_damaged", "Whether the last check found damage.", damaged),
     ] {
         let mut gauge = page.gauge(name, help);
         value.into_iter().for_each(|value| gauge.value(&[], value));

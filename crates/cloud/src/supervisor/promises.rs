@@ -5,6 +5,7 @@ use std::time::Duration;
 use smr_node::clock;
 use smr_node::monitoring::Exposition;
 
+use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::measuring::Measuring;
@@ -50,7 +51,9 @@ impl Promises {
     pub(super) fn verdicts(&self, record: &Record, diagnosis: &Diagnosis) -> Vec<Promise> {
         let (backups, observations) =
             (BackupStatus::read(&self.service, record), &self.measuring.observations);
-        Evidence { record, diagnosis, backups: backups.as_ref(), observations, now: clock() }.promises()
+        let archive = ArchiveStatus::read(&self.service, record);
+        Evidence { record, diagnosis, backups: backups.as_ref(), archive, observations, now: clock() }
+            .promises()
     }
 }
 

@@ -212,12 +212,12 @@ impl Planned {
         let mut blueprint = planned.map_err(|refusal| {
             Trouble::in_file(refusal.problem(&file.display().to_string(), &text).into())
         })?;
-        if let Some(Backups::Scheduled(schedule)) = &mut blueprint.backups {
+        if let Some(backups) = blueprint.backups.as_mut().filter(|backups| **backups != Backups::Never) {
             // The record is JSON, so its paths are text.
             let base = input::directory_of(file).canonicalize().ok().filter(|base| base.to_str().is_some());
             let unusable =
                 || Trouble::new(format!("the directory of {} has no path in UTF-8", file.display()));
-            schedule.anchor(&base.ok_or_else(unusable)?);
+            backups.anchor(&base.ok_or_else(unusable)?);
         }
         Ok(Planned { description, facts, blueprint })
     }

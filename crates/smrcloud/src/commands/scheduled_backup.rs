@@ -47,7 +47,7 @@ fn passphrase(file: &Path) -> Result<String, String> {
 }
 
 /// The first backup creates a folder that is missing.
-fn check_folder(folder: &Path) -> Result<(), String> {
+pub(super) fn check_folder(folder: &Path) -> Result<(), String> {
     let existing = folder.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(folder);
     let unwritable = |error| format!("cannot write into {}: {error}", existing.display());
     tempfile::tempfile_in(existing).map_err(unwritable)?;

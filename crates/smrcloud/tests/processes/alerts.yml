@@ -53,6 +53,20 @@ tests:
           - { labels: '{service="overdue"}', value: 1 }
   - interval: 1m
     input_series:
+      - { series: 'smrcloud_service_archive_overdue{job="smrcloud", service="overdue"}', values: 1x20 }
+      - { series: 'smrcloud_service_archive_overdue{job="smrcloud", service="restarted"}', values: 0x14 1 1 }
+      - { series: 'smrcloud_service_archive_failing{job="smrcloud", service="failing"}', values: 1x20 }
+      - { series: 'smrcloud_service_archive_failing{job="smrcloud", service="retried"}', values: 0x9 1x9 }
+      - { series: 'smrcloud_service_archive_damaged{job="smrcloud", service="damaged"}', values: 1x20 }
+    promql_expr_test:
+      - expr: count by (service) (ALERTS{alertname=~"SmrcloudArchive.*", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{service="overdue"}', value: 1 }
+          - { labels: '{service="failing"}', value: 1 }
+          - { labels: '{service="damaged"}', value: 1 }
+  - interval: 1m
+    input_series:
       # Only the link 0-2 and the lag of replica 1 last.
       - { series: 'smrcloud_service_link_broken{job="smrcloud", service="kv", replica="0", peer="1"}', values: 0x8 1 1 }
       - { series: 'smrcloud_service_link_broken{job="smrcloud", service="kv", replica="0", peer="2"}', values: 0x5 1x4 }

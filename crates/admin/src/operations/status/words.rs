@@ -36,6 +36,7 @@ pub(super) fn render(
         web,
         state: size,
         backups,
+        archive,
         cost,
         promises,
         consumers,
@@ -129,6 +130,7 @@ pub(super) fn render(
         format!("\ntimers: {} scheduled, {} waiting, {} parked", it.scheduled, it.waiting, it.parked)
     }));
     lines.extend(backups.as_ref().map(|backups| format!("\n{}", backups.words())));
+    lines.extend(archive.as_ref().map(|archive| format!("\n{}", archive.words())));
     let measured = replicas.iter().filter_map(|replica| Some((replica.id, replica.commands.as_ref()?)));
     lines.extend(
         measured

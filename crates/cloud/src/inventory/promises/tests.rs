@@ -30,7 +30,8 @@ impl Case {
     fn promises(&self) -> Vec<Promise> {
         let Case { record, replicas, backups, observations, now } = self;
         let diagnosis = &Diagnosis::of(record, Watch::Kept, replicas.clone());
-        Evidence { record, diagnosis, backups: backups.as_ref(), observations, now: *now }.promises()
+        Evidence { record, diagnosis, backups: backups.as_ref(), archive: None, observations, now: *now }
+            .promises()
     }
 
     fn promise(&self) -> Promise {

@@ -1,0 +1,82 @@
+//! Takes a base: a backup that fetches only the changed sections, and uploads only their changed pages.
+
+use smr_app::state::{Chunk, Section};
+use smr_archive::{BaseWriter, Point};
+use smr_crypto::Digest;
+use smr_node::clock;
+use smr_replica::Genesis;
+use smr_replica::system::SystemState;
+
+use super::ArchiverError;
+use super::jobs::{Jobs, Opened};
+use super::planner::job::{BaseJob, Outcome};
+use super::stored::Header;
+use crate::recovery::backup::file::Contents;
+use crate::recovery::backup::source::Sources;
+use crate::recovery::backup::{Pinned, check_keys_help};
+
+/// More sections than an answer of a replica usually has.
+const ASKED_MAX: usize = 256;
+
+pub(super) fn take(jobs: &Jobs, opened: &Opened, job: BaseJob) -> Result<Outcome, ArchiverError> {
+    // A store that fails here costs the service no checkpoint.
+    let mut writer = opened.archive.begin_base(job.reuse, clock())?;
+    let (context, record) = (&jobs.context, jobs.record()?);
+    let passphrase = check_keys_help(&record).is_ok().then_some(opened.passphrase.as_str());
+    context.runtime.block_on(async {
+        let Pinned { mut sources, genesis, keys, offer, builds, .. } =
+            Pinned::take(&context.service, &record, &*context.places, passphrase, || {}).await?;
+        let (slot, contents) = (offer.certificate.checkpoint.slot, Contents::new(clock(), &record));
+        if slot < job.floor {
+            return Err(ArchiverError::Behind { service: slot, archive: job.floor });
+        }
+        let digests = sources.digests(&offer).await?;
+        let point = Point { slot, time: system(&mut sources, &digests, &genesis).await?.time };
+        copy(jobs, &mut sources, &digests, &mut writer).await?;
+        drop(sources);
+        // The job that uploads the program reports why it is missing.
+        let builds = Vec::from_iter(builds.iter().flatten().map(|build| build.digest));
+        let header = Header { contents, genesis, keys, certificate: offer.certificate, builds, era: job.era };
+        let (_, bytes) = writer.finish(point, header.encode(), header.builds, clock())?;
+        Ok(Outcome::Based { job, point, bytes })
+    })
+}
+
+/// It is in the first sections.
+async fn system(
+    sources: &mut Sources,
+    digests: &[Digest],
+    genesis: &Genesis,
+) -> Result<SystemState, ArchiverError> {
+    let mut chunks = Vec::new();
+    for (number, digest) in (0..).zip(digests) {
+        chunks.extend(Section::flat(&sources.sections(number, &[*digest]).await?));
+        if let Some((bytes, _)) = Chunk::split_others(&chunks) {
+            return SystemState::read(&bytes, genesis)
+                .map_err(|error| ArchiverError::Unreadable(error.to_string()));
+        }
+    }
+    Err(ArchiverError::Unreadable("it ends too soon".to_owned()))
+}
+
+async fn copy(
+    jobs: &Jobs,
+    sources: &mut Sources,
+    digests: &[Digest],
+    writer: &mut BaseWriter,
+) -> Result<(), ArchiverError> {
+    let mut next = 0_u32;
+    while let rest @ [first, ..] = &digests[next as usize..] {
+        jobs.check_wanted()?;
+        if writer.reuse_section(first) {
+            next += 1;
+            continue;
+        }
+        let changed = rest.iter().take(ASKED_MAX).take_while(|digest| !writer.has_section(digest)).count();
+        for section in sources.sections(next, &rest[..changed]).await? {
+            writer.add_section(section.digest(), section.chunks().iter().map(Chunk::bytes))?;
+            next += 1;
+        }
+    }
+    Ok(())
+}
