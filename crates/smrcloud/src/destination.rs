@@ -98,6 +98,11 @@ impl Destination {
         Ok(self)
     }
 
+    /// The same file, for another thread.
+    pub(crate) fn share(&self) -> Result<File, Trouble> {
+        self.file.try_clone().map_err(|error| failed(&self.name, error))
+    }
+
     /// Calls `write` for all bytes, and finishes.
     pub(crate) fn fill(mut self, write: impl FnOnce(&mut File) -> io::Result<()>) -> Result<(), Trouble> {
         write(&mut self.file).map_err(|error| failed(&self.name, error))?;

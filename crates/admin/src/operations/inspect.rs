@@ -5,8 +5,8 @@ mod words;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use smr_cloud::export::IndexedBackup;
 use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Shown, Subject, inspect, inspect_backup};
-use smr_cloud::restore::Backup;
 use smr_offer_state::{Answer, Role};
 use smr_plan::ServiceName;
 
@@ -30,6 +30,11 @@ pub struct Inspect {
     /// List only the timers, sorted by time. --key and --prefix select their names.
     #[arg(long, conflicts_with = "container")]
     pub timers: bool,
+    /// Select and sort by this index of the table. --key and --prefix then take the value of its first
+    /// field, or a JSON list of its first fields.
+    #[arg(long, value_name = "NAME", requires = "container")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub index: Option<String>,
     /// Show only the entry with this key, and all of its value.
     #[arg(long, group = "selection", allow_hyphen_values = true)]
     pub key: Option<String>,
@@ -50,7 +55,7 @@ pub struct Inspect {
 impl Inspect {
     /// # Errors
     /// The arguments contradict each other, or the state is unreadable.
-    pub fn of_backup(&self, backup: &Backup) -> Result<Answer, Error> {
+    pub fn of_backup(&self, backup: &mut IndexedBackup) -> Result<Answer, Error> {
         Ok(self.shown(&inspect_backup(backup, &self.query()?).map_err(Error::failed)?))
     }
 
@@ -65,7 +70,14 @@ impl Inspect {
 
     fn query(&self) -> Result<Query, Error> {
         let subject = match &self.container {
+            Some(table) if let Some(name) = self.index.clone() => {
+                Subject::Index { table: table.clone(), name }
+            }
             Some(name) => Subject::Container(name.clone()),
+            None if self.index.is_some() => {
+                return Err(Error::arguments("an index belongs to a table")
+                    .with_help("name the table after the service"));
+            }
             None if self.timers => Subject::Timers,
             None if self.key.is_some() || self.prefix.is_some() => {
                 return Err(Error::arguments("--key and --prefix select entries or timers")
@@ -120,11 +132,9 @@ impl Operation for Inspect {
         };
         within(query.limit, OFFERED_ITEMS_MAX, "items")?;
         service.follower.count(0, None, "the service takes a checkpoint");
-        let on_section =
-            |done: u32, of: u32| service.follower.count(done.into(), Some(of.into()), "parts of the state");
-        let found = inspect(service.dir, &record, service.provider, &query, on_section)
-            .await
-            .map_err(Error::failed)?;
+        let on_pages = |done, of| service.follower.count(done, Some(of), "pages");
+        let found =
+            inspect(service.dir, &record, service.provider, &query, on_pages).await.map_err(Error::failed)?;
         within(listed_bytes(&found), OFFERED_BYTES_MAX, "bytes")?;
         Ok(Inspection { name: ServiceName::new(&service.name()).unwrap_or(found.name), ..found })
     }

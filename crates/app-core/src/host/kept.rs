@@ -17,6 +17,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 use super::pending::PendingCommand;
 use super::times::Times;
 use crate::application::RestoreError;
+use crate::state::outline::pages_of;
 use crate::state::{Chunk, Timer, TimerBlocks, TimerPages};
 use crate::timers::{Listed, Timers, by_time};
 
@@ -85,6 +86,14 @@ impl HostState {
         let (state, blocks) = read_header(&header).map_err(|error| RestoreError::new(error.to_string()))?;
         let (pages, application) = TimerPages::read(&blocks, rest)?;
         Ok((HostState { pages, ..state }, application))
+    }
+
+    /// Decodes the bytes of the header alone, so the result lacks the timers in pages. Also returns the
+    /// numbers of those pages: by time, by name, and held.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_header(header: &[u8]) -> Option<(HostState, [usize; 3])> {
+        read_header(header).ok().map(|(state, blocks)| (state, blocks.map(|blocks| pages_of(&blocks))))
     }
 
     /// The timers that will start, sorted by time: all but the parked ones. Each is decoded when it is read.

@@ -4,19 +4,23 @@
 use std::collections::BTreeMap;
 
 use super::differing::DIFFERS;
-use super::{Chunk, head, stream_entry};
+use super::{Chunk, head, is_index, stream_entry};
 
 /// Encoded values, by the name of their container and their encoded key.
 #[doc(hidden)]
 pub type Contents = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 
-/// The entries in the chunks of a [`super::State`]. `None` for other chunks, such as an own snapshot.
+/// The entries in the chunks of a [`super::State`], without indexes. `None` for other chunks, such as an own
+/// snapshot.
 #[doc(hidden)]
 #[must_use]
 pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
     let ((mut reader, pages), mut contents) = (PageReader::begin(chunks)?, Contents::new());
     for page in pages {
         let (name, entries) = reader.read(page)?;
+        if is_index(name) {
+            continue;
+        }
         // Equal events have other digests in other slots.
         let plain = |(key, value): Pair<'_>| {
             let shown = stream_entry(key, value).map(|(key, value)| (key.into_bytes(), value));

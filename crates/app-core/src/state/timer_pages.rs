@@ -30,6 +30,7 @@ use super::tree::{Block, Tree};
 use crate::place::Place;
 use held::Held;
 pub(crate) use held::QueueHead;
+pub use held::held_timer;
 
 /// Maximum bytes of the command of a timer with a name.
 pub const TIMER_COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX - size_of::<ClientId>();
@@ -310,6 +311,12 @@ fn located<'a>(name: &[u8], value: &'a [u8]) -> Option<(&'a [u8], Vec<u8>)> {
 /// The time at the beginning of `bytes`.
 fn time(bytes: &[u8]) -> Option<Timestamp> {
     bytes.first_chunk().map(|due| Timestamp(u64::from_be_bytes(*due)))
+}
+
+/// The timer of an entry by time.
+#[must_use]
+pub fn scheduled_timer(key: &[u8], value: &[u8]) -> Option<Timer> {
+    decode(key, value)
 }
 
 fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {

@@ -11,7 +11,7 @@ use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerState
 use smr_replica::vitals::{RiskKind, Vitals};
 use tokio::time::{sleep, timeout};
 
-use super::inspect::{InspectError, host_state};
+use super::certified::{Certified, ReadError, read_service};
 use crate::provider::Provider;
 use crate::reconciler::numbered::Sender;
 pub use crate::reconciler::timers::TimerOrderError;
@@ -48,21 +48,28 @@ pub async fn run(
     on_progress: impl FnMut(u64),
 ) -> Result<TimerReport, TimersError> {
     let (selection, change) = (request.selection(), request.change()?);
-    let listing = host_state(service, record, provider);
-    let (system, host) = match &change {
+    let (action, limit) = (change.clone(), request.limit.unwrap_or(LIMIT));
+    let counts = move |timer: &Timer| {
+        action.as_ref().map_or_else(|| selection.includes(timer), |it| it.affects(timer))
+    };
+    let listing = read_service(
+        service,
+        record,
+        provider,
+        |_, _| (),
+        move |state| TimerReport::of(state, counts, limit),
+    );
+    let report = match &change {
         None => listing.await?,
         Some(change) => tokio::select! {
             found = listing => found?,
             () = stall(service, record) => return order_unlisted(service, record, change.clone()).await,
         },
     };
-    let counts =
-        |timer: &Timer| change.as_ref().map_or_else(|| selection.includes(timer), |it| it.affects(timer));
-    let report = TimerReport::of(host.all_timers().filter(counts), request.limit.unwrap_or(LIMIT));
     if let Some(change) = change.filter(|_| report.total > 0) {
         order(service, record, change, on_progress).await?;
     }
-    Ok(TimerReport { slot: system.slot.0, time_ms: system.time.0, ..report })
+    Ok(report)
 }
 
 /// Returns once f+1 replicas report that no checkpoint will form soon.
@@ -177,26 +184,35 @@ pub struct ListedTimer {
 }
 
 impl TimerReport {
-    fn of(by_time: impl Iterator<Item = Timer>, limit: usize) -> TimerReport {
+    fn of(
+        mut certified: Certified<'_>,
+        counts: impl Fn(&Timer) -> bool,
+        limit: usize,
+    ) -> Result<TimerReport, ReadError> {
         let (mut total, mut groups, mut first) = (0, BTreeMap::new(), BTreeMap::new());
-        for timer in by_time {
+        certified.state.timers(&mut |timer| {
+            if !counts(&timer) {
+                return;
+            }
             let state = TimerStateKind::of(&timer.state);
             total += 1;
             *groups.entry((state, timer.verb().into_owned(), timer.state.reason())).or_default() += 1;
-            first.insert((state, total), timer);
+            first.insert((state, timer.due, total), timer);
             if first.len() > limit {
                 first.pop_last();
             }
-        }
+        })?;
         let groups = groups.into_iter().take(GROUPS_MAX);
-        TimerReport {
+        Ok(TimerReport {
+            slot: certified.system.slot.0,
+            time_ms: certified.system.time.0,
             total,
             groups: groups
                 .map(|((state, verb, reason), count)| TimerGroup { state, verb, reason, count })
                 .collect(),
             timers: first.into_values().map(ListedTimer::from).collect(),
             ..TimerReport::default()
-        }
+        })
     }
 }
 
@@ -219,7 +235,7 @@ pub enum TimersError {
     #[error("no condition selects the timers to change")]
     NoSelection,
     #[error(transparent)]
-    Inspect(#[from] InspectError),
+    Read(#[from] ReadError),
     #[error(transparent)]
     Order(#[from] TimerOrderError),
 }

@@ -41,6 +41,12 @@ pub fn digest(count: u32, root: &Digest) -> Digest {
     Digest::of("SMRCLOUD-STATE-V1", &[&count.to_le_bytes(), &root.0])
 }
 
+/// The number of lists between the system state and the host: sessions, keys and logins. The first value of
+/// each ends with the number of its further values, in 64 bits. So a tool can skip them.
+pub fn lists(version: Version) -> usize {
+    1 + usize::from(version >= Version::V0_3_0) + usize::from(version >= Version::V0_4_0)
+}
+
 /// Number of a chunk for questions of replicas. Each section takes up [`SECTION_CHUNKS_MAX`] numbers, however
 /// many chunks it has.
 pub fn place(section: u32, chunk: usize) -> u32 {
@@ -159,10 +165,14 @@ impl Snapshot {
 
     /// The header that precedes the chunks on disk. [`Snapshot::of_kept`] needs it to restore the sections.
     pub fn header(&self, certificate: &CheckpointCertificate) -> Vec<u8> {
+        smr_wire::encode(&Header { certificate: certificate.clone(), lengths: self.lengths() })
+    }
+
+    /// The number of chunks of each section.
+    pub fn lengths(&self) -> Vec<u8> {
         let length =
             |section: &Section| u8::try_from(section.chunks().len()).expect("a section has few chunks");
-        let lengths = self.sections.iter().map(length).collect();
-        smr_wire::encode(&Header { certificate: certificate.clone(), lengths })
+        self.sections.iter().map(length).collect()
     }
 
     /// Restores a snapshot and its certificate from disk.

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
+use indicatif::ProgressFinish;
 use smr_admin::operations::inspect;
 use smr_admin::{Mode, Request};
-use smr_cloud::restore::Backup;
+use smr_cloud::export::IndexedBackup;
 
 use crate::administration::{Administration, Anywhere, show};
 use crate::output::{Output, Trouble};
@@ -28,12 +29,22 @@ impl Anywhere for Inspect {
         if !services::is_file(&self.service) {
             return administration.run(&self.service, &self.request, output);
         }
-        let path = Path::new(&self.service);
-        let file = input::open(path).map_err(Trouble::new)?;
-        if file.is_terminal() {
-            return Err(Trouble::new(format!("{} is a terminal", path.display()))
-                .help("name the backup, or redirect it"));
-        }
-        show(&self.request.of_backup(&Backup::read(path, file).map_err(Trouble::new)?)?, Mode::View, output)
+        show(
+            &self.request.of_backup(&mut open_backup(Path::new(&self.service), output)?)?,
+            Mode::View,
+            output,
+        )
     }
+}
+
+pub(super) fn open_backup(path: &Path, output: Output) -> Result<IndexedBackup, Trouble> {
+    let file = input::open(path).map_err(Trouble::new)?;
+    if file.is_terminal() {
+        return Err(
+            Trouble::new(format!("{} is a terminal", path.display())).help("name the backup, or redirect it")
+        );
+    }
+    let bar =
+        output.bar(None, "{spinner} {bytes} of the backup verified").with_finish(ProgressFinish::AndClear);
+    IndexedBackup::open(path, file, &|bytes| bar.set_position(bytes)).map_err(Trouble::new)
 }

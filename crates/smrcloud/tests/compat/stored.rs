@@ -118,6 +118,14 @@ impl Service {
         fs::write(&passphrase, PASSPHRASE).expect("a file");
         fs::set_permissions(passphrase, fs::Permissions::from_mode(0o600)).expect("an own file");
         service.succeed(&["restore", "backup", "--passphrase-file", "passphrase"]);
+        let table = if name.starts_with("kv") { "entries" } else { "accounts" };
+        // The timer of a bank is due by now, and transfers between these accounts.
+        let is_still = |row: &&str| !row.contains(r#""key":"ann""#) && !row.contains(r#""key":"timed""#);
+        let [stored, restored] = ["./backup", name].map(|source| {
+            let text = String::from_utf8(service.succeed(&["export", source, "--table", table]));
+            String::from_iter(text.expect("text").lines().filter(is_still))
+        });
+        assert!(!stored.is_empty() && stored == restored, "the exports of {name} differ");
         let status: serde_json::Value =
             serde_json::from_slice(&service.succeed(&["status", name, "--json"])).expect("JSON");
         let slot = status["replicas"][0]["slot"].as_u64().expect("a slot");

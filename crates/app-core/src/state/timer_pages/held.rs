@@ -164,6 +164,16 @@ impl Held {
     }
 }
 
+/// The timer of an entry, and the keys at which its command continues, up to the first absent one. `None`
+/// for the entries that follow the last timer.
+#[must_use]
+pub fn held_timer<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(Timer, impl Iterator<Item = Vec<u8>>)> {
+    let (state, key, value) = split(key, value)?;
+    let timer = Timer { state, ..decode(key, value)? };
+    let is_long = timer.command.len() == TIMER_COMMAND_BYTES_MAX;
+    Some((timer, piece_keys(key).take_while(move |_| is_long)))
+}
+
 /// The beginning of the keys of timers in this state.
 pub(super) fn queue_of(state: &TimerState) -> Vec<u8> {
     match state {

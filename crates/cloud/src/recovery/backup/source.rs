@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use smr_app::state::{SECTION_CHUNKS_MAX, Section};
+use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_consensus::verified::Rules;
 use smr_crypto::{Digest, Verifier, merkle};
 use smr_node::operator::{Client, OperatorError, Order};
@@ -167,33 +167,73 @@ impl Sources {
         offer: &Offer,
         mut write: impl FnMut(&Section, u32) -> Result<(), E>,
     ) -> Result<(), BackupError> {
-        let failure =
-            self.find_map(offer, |section, number| write(section, number).err().map(Into::into)).await?;
-        failure.map_or(Ok(()), Err)
-    }
-
-    /// As [`Sources::copy`], until `read` has a result.
-    pub(crate) async fn find_map<T>(
-        &mut self,
-        offer: &Offer,
-        mut read: impl FnMut(&Section, u32) -> Option<T>,
-    ) -> Result<Option<T>, BackupError> {
-        let mut written = 0;
-        for block in 0..merkle::in_blocks(offer.count, BLOCK_HEIGHT) {
-            let leaves = self.ask(async |client| leaves(client, offer, block).await).await?;
-            let mut rest = &leaves[..];
-            while !rest.is_empty() {
-                let sections = self.ask(async |client| sections(client, written, rest).await).await?;
-                rest = &rest[sections.len()..];
-                for section in sections {
-                    written += 1;
-                    if let Some(found) = read(&section, written) {
-                        return Ok(Some(found));
-                    }
-                }
+        let (digests, mut written) = (self.digests(offer).await?, 0);
+        while written < offer.count {
+            for section in self.sections(written, &digests[written as usize..]).await? {
+                written += 1;
+                write(&section, written).map_err(Into::into)?;
             }
         }
-        Ok(None)
+        Ok(())
+    }
+
+    /// The digest of each section.
+    pub(crate) async fn digests(&mut self, offer: &Offer) -> Result<Vec<Digest>, BackupError> {
+        let mut digests = Vec::new();
+        for block in 0..merkle::in_blocks(offer.count, BLOCK_HEIGHT) {
+            digests.extend(self.ask(async |client| leaves(client, offer, block).await).await?);
+        }
+        Ok(digests)
+    }
+
+    /// The sections from number `first` on that have these `digests`: as many as fit into an answer, and at
+    /// least one.
+    pub(crate) async fn sections(
+        &mut self,
+        first: u32,
+        digests: &[Digest],
+    ) -> Result<Vec<Section>, BackupError> {
+        self.ask(async |client| sections(client, first, digests).await).await
+    }
+
+    /// As [`Sources::sections`], for the chunks of one section.
+    pub(crate) async fn chunks(
+        &mut self,
+        section: u32,
+        first: u8,
+        digests: &[Digest],
+    ) -> Result<Vec<Chunk>, BackupError> {
+        self.ask(async |client| {
+            let chunks =
+                client.chunks_within(section, first, 1).await?.into_iter().next().ok_or_else(wrong)?.chunks;
+            let found = Vec::from_iter(chunks.iter().map(Chunk::digest));
+            if !found.is_empty() && digests.starts_with(&found) { Ok(chunks) } else { Err(wrong()) }
+        })
+        .await
+    }
+
+    /// The number of chunks of each section. The tree does not prove it without the sections. So f+1
+    /// replicas must report the same, or else all sections are fetched.
+    pub(crate) async fn lengths(&mut self, offer: &Offer) -> Result<Vec<u8>, BackupError> {
+        let answers = self.ask_each(async |client| client.lengths().await).await;
+        let reported =
+            || answers.iter().map(|(_, lengths)| lengths).filter(|it| it.len() == offer.count as usize);
+        if let Some(agreed) =
+            reported().find(|one| reported().filter(|other| other == one).count() > self.faults)
+        {
+            return Ok(agreed.clone());
+        }
+        let mut lengths = Vec::new();
+        let count = |section: &Section, _| {
+            lengths.push(u8::try_from(section.chunks().len()).expect("a section has few chunks"));
+            Ok::<(), BackupError>(())
+        };
+        self.copy(offer, count).await.map(|()| lengths)
+    }
+
+    /// A replica closes an idle connection, and drops the snapshot after `slot` with it.
+    pub(crate) async fn keep_alive(&mut self, slot: Slot) {
+        self.ask_each(async |client| client.snapshot(slot).await).await;
     }
 
     /// Asks the sources in turn. One that fails, or sends something wrong, is dropped.
@@ -244,12 +284,16 @@ async fn sections(client: &mut Client, first: u32, leaves: &[Digest]) -> Result<
     let (mut whole, mut begun) = (Vec::new(), Vec::new());
     while whole.is_empty() {
         let chunk = u8::try_from(begun.len()).map_err(|_| wrong())?;
-        let parts = client.chunks(first, chunk).await?;
+        let parts = client.chunks_within(first, chunk, leaves.len()).await?;
+        if parts.is_empty() {
+            return Err(wrong());
+        }
         for (number, part) in (first..).zip(parts).take(leaves.len()) {
-            let is_next = (part.section, usize::from(part.first)) == (number, begun.len());
+            let is_next =
+                (part.section, usize::from(part.first)) == (number, begun.len()) && !part.chunks.is_empty();
             begun.extend(part.chunks);
             let of = usize::from(part.of);
-            if !is_next || begun.is_empty() || begun.len() > of.min(SECTION_CHUNKS_MAX) {
+            if !is_next || begun.len() > of.min(SECTION_CHUNKS_MAX) {
                 return Err(wrong());
             }
             if begun.len() < of {

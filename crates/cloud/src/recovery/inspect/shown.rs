@@ -1,12 +1,11 @@
 //! Stored bytes in a form for people. A state has no types, so the form follows from the kind of application
 //! and from the bytes. The types of a Rust program are unknown, so a reading of its bytes is only a guess.
 
-use serde::de::IgnoredAny;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 use smr_app::declared::MARK;
-use smr_app::state::{Key, is_differing};
-use smr_plan::Application;
+use smr_app::state::Key;
+use smr_rows::{Datum, Encoding};
 
 /// Most parts of a guess. More would not help a reader.
 const GUESSED_MAX: usize = 32;
@@ -33,7 +32,33 @@ impl Shown {
     }
 
     pub(super) fn of_text(bytes: &[u8]) -> Shown {
-        json(bytes).unwrap_or_else(|| Shown::of_bytes(bytes))
+        Shown::of(Datum::json(bytes))
+    }
+
+    pub(super) fn of_key(encoding: Encoding, key: &[u8]) -> Shown {
+        match encoding.key(key) {
+            Datum::Bytes(key) if encoding == Encoding::Rust => Shown::hex(key, guess_key(key, GUESSED_MAX)),
+            other => Shown::of(other),
+        }
+    }
+
+    pub(super) fn of_value(encoding: Encoding, key: &[u8], value: &[u8]) -> Shown {
+        match encoding.value(key, value) {
+            // The encoding has not recognised them.
+            Datum::Bytes(bytes) if encoding != Encoding::Plain && bytes == value => {
+                Shown::hex(value, guess_value(value))
+            }
+            other => Shown::of(other),
+        }
+    }
+
+    fn of(datum: Datum<'_>) -> Shown {
+        match datum {
+            Datum::Json(json) => Shown::Json(json.into_owned()),
+            Datum::Text(text) => Shown::Text(text.to_owned()),
+            Datum::Bytes(bytes) => Shown::of_bytes(bytes),
+            Datum::Differs => Shown::Differs,
+        }
     }
 
     /// Text, if the bytes are UTF-8.
@@ -69,57 +94,6 @@ impl Serialize for Shown {
         }
         map.end()
     }
-}
-
-/// How an application encodes its entries.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Encoding {
-    /// The bytes alone: `kv`.
-    Plain,
-    /// Numbers of 64 bits: `bank`.
-    Numbers,
-    /// The length and the bytes, or the number of a counter: the host of other languages.
-    Hosted,
-    /// Borsh, of unknown types.
-    Rust,
-}
-
-impl Encoding {
-    pub(super) fn of(application: &Application) -> Encoding {
-        match application {
-            Application::Builtin(name) if name == "kv" => Encoding::Plain,
-            Application::Builtin(name) if name == "bank" => Encoding::Numbers,
-            Application::Builtin(_) | Application::Program(_) => Encoding::Rust,
-            Application::Command(_) | Application::Image(_) => Encoding::Hosted,
-        }
-    }
-
-    pub(super) fn key(self, key: &[u8]) -> Shown {
-        if self == Encoding::Rust && plain_text(key).is_none() {
-            return Shown::hex(key, guess_key(key, GUESSED_MAX));
-        }
-        Shown::of_bytes(key)
-    }
-
-    pub(super) fn value(self, key: &[u8], value: &[u8]) -> Shown {
-        let number = <[u8; 8]>::try_from(value).map(u64::from_le_bytes).ok();
-        let bytes = with_length(value).filter(|(_, rest)| rest.is_empty()).map(|(bytes, _)| bytes);
-        match (self, number, bytes) {
-            _ if is_differing(value) => Shown::Differs,
-            (Encoding::Plain, ..) => Shown::of_bytes(value),
-            // A counter at 4 has the encoding of a cell with four zero bytes, and is more likely.
-            (Encoding::Hosted, Some(4), _) if key.is_empty() => Shown::Json("4".to_owned()),
-            (Encoding::Hosted, _, Some(bytes)) => Shown::of_text(bytes),
-            (Encoding::Hosted | Encoding::Numbers, Some(number), _) => Shown::Json(number.to_string()),
-            _ => Shown::hex(value, guess_value(value)),
-        }
-    }
-}
-
-fn json(bytes: &[u8]) -> Option<Shown> {
-    let text =
-        str::from_utf8(bytes).ok().filter(|text| text.trim() == *text && !text.contains(['\n', '\r']))?;
-    serde_json::from_str::<IgnoredAny>(text).ok().map(|_| Shown::Json(text.to_owned()))
 }
 
 fn plain_text(bytes: &[u8]) -> Option<&str> {
@@ -193,7 +167,7 @@ mod tests {
 
     #[test]
     fn values_of_other_languages_are_json_text_or_hex() {
-        let shown = |bytes: &[u8]| Encoding::Hosted.value(b"k", &encode(bytes));
+        let shown = |bytes: &[u8]| Shown::of_value(Encoding::Hosted, b"k", &encode(bytes));
         let exact = r#"{"cents":98765432109876.54321}"#;
         assert_eq!(shown(exact.as_bytes()), Shown::Json(exact.to_owned()));
         assert_eq!(shown(b"1234"), Shown::Json("1234".to_owned()));
@@ -202,7 +176,10 @@ mod tests {
         }
         assert_eq!(shown(&[255, 0]), Shown::Hex { hex: "ff00".to_owned(), guess: Vec::new() });
         for count in [0_u64, 4, 1 << 52] {
-            assert_eq!(Encoding::Hosted.value(b"", &encode(&count)), Shown::Json(count.to_string()));
+            assert_eq!(
+                Shown::of_value(Encoding::Hosted, b"", &encode(&count)),
+                Shown::Json(count.to_string())
+            );
         }
     }
 
@@ -214,13 +191,13 @@ mod tests {
 
     #[test]
     fn entries_of_a_rust_program_are_hex_with_a_guess() {
-        let value = |bytes: Vec<u8>| guess(Encoding::Rust.value(b"k", &bytes));
+        let value = |bytes: Vec<u8>| guess(Shown::of_value(Encoding::Rust, b"k", &bytes));
         assert_eq!(value(encode(&7_u64)), json!([7]));
         assert_eq!(value(encode(&("House", Some("Ann"), 9_u64, 2_u64))), json!(["House", 1, "Ann", 9, 2]));
         assert_eq!(value(encode(&("Ann", 1_u8, 300_u16))), json!(["Ann", "..."]));
         assert_eq!((value(vec![0; 3]), value(vec![0; 1 << 20])), (json!([]), json!([])));
-        assert_eq!(Encoding::Rust.key(b"mon 9"), Shown::Text("mon 9".to_owned()));
-        assert_eq!(guess(Encoding::Rust.key(&1_u64.key_bytes())), json!([1]));
-        assert_eq!(guess(Encoding::Rust.key(&("Ann", 258_u32).key_bytes())), json!(["Ann", 258]));
+        assert_eq!(Shown::of_key(Encoding::Rust, b"mon 9"), Shown::Text("mon 9".to_owned()));
+        assert_eq!(guess(Shown::of_key(Encoding::Rust, &1_u64.key_bytes())), json!([1]));
+        assert_eq!(guess(Shown::of_key(Encoding::Rust, &("Ann", 258_u32).key_bytes())), json!(["Ann", 258]));
     }
 }

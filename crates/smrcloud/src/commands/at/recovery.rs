@@ -27,13 +27,7 @@ impl At<'_> {
         let to = || Destination::open(file, &target, Secrecy::Secret)?.for_binary();
         // A draft that is open meanwhile would outlast Ctrl-C.
         target.replaces().map(|_| to()).transpose()?;
-        // No progress may precede the file on standard output.
-        let quiet =
-            At { output: Output { json: self.output.json || target.channel() == Channel::Stderr }, ..*self };
-        let (operation, answer) =
-            quiet.operate(&Method::POST, &path(&arguments.service, "/backup")?, &Payload::Nothing)?;
-        let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == operation.backup);
-        let made = made.ok_or_else(|| Trouble::new("another command has removed the backup"))?;
+        let (made, answer) = self.take_backup(&path(&arguments.service, "/backup")?, &target)?;
         let (bar, mut to) = (self.output.bar(Some(made.bytes), "{bar:30} {bytes}/{total_bytes}"), to()?);
         let copied = Digest::of_stream(Tee(
             bar.wrap_read(self.offer.download(&format!("backups/{}", made.id))?),
@@ -52,6 +46,17 @@ impl At<'_> {
         );
         let answer = with_fields(Answer { text, ..answer }, &json!({ "file": file.display().to_string() }));
         arguments.show(&with_fields(answer, &made), &target, self.output)
+    }
+
+    /// Has the offer take a backup, for a command that writes to `target`.
+    pub(super) fn take_backup(&self, route: &str, target: &Target) -> Result<(Backup, Answer), Trouble> {
+        // No progress may precede the file on standard output.
+        let quiet =
+            At { output: Output { json: self.output.json || target.channel() == Channel::Stderr }, ..*self };
+        let (operation, answer) = quiet.operate(&Method::POST, route, &Payload::Nothing)?;
+        let made = self.backups()?.into_iter().find(|backup| Some(backup.id) == operation.backup);
+        let made = made.ok_or_else(|| Trouble::new("another command has removed the backup"))?;
+        Ok((made, answer))
     }
 
     pub(super) fn rescue(&self, arguments: &rescue::Rescue) -> Result<ExitCode, Trouble> {

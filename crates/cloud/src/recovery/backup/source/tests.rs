@@ -28,12 +28,28 @@ async fn source(snapshot: &Arc<Snapshot>, change: fn(Part) -> Part) -> Client {
         let config = server_config(identity.channel(), &[ALPN_OPERATOR]);
         let (mut stream, _) = accept(&config, listener.accept().await.unwrap().0).await.unwrap();
         while let Ok(Some(question)) = read_frame(&mut stream, 1 << 20).await {
-            let data = match serde_json::from_slice::<Ask>(&question).unwrap() {
-                Ask::Backup(Question::Leaves { block }) => smr_wire::encode(&snapshot.leaves(block).unwrap()),
-                Ask::Backup(Question::Chunks { section, .. }) => {
+            let data = match serde_json::from_slice::<Ask>(&question) {
+                Ok(Ask::Backup(Question::Leaves { block })) => {
+                    smr_wire::encode(&snapshot.leaves(block).unwrap())
+                }
+                Ok(Ask::Backup(Question::Chunks { section, .. })) => {
                     let chunks = snapshot.sections()[section as usize].chunks().to_vec();
                     let of = u8::try_from(chunks.len()).unwrap();
                     smr_wire::encode(&vec![change(Part { section, first: 0, of, chunks })])
+                }
+                Err(_) if question[..] == *br#""lengths""# => {
+                    let changed = |length| {
+                        change(Part { section: 0, first: 0, of: length, chunks: vec![Chunk::new(vec![]); 2] })
+                            .of
+                    };
+                    snapshot.lengths().into_iter().map(changed).collect()
+                }
+                // As an earlier release does.
+                Err(unknown) => {
+                    let refusal = serde_json::to_vec(&Answer::Refused(unknown.to_string())).unwrap();
+                    write_frame(&mut stream, &refusal).await.unwrap();
+                    stream.flush().await.unwrap();
+                    continue;
                 }
                 other => panic!("{other:?}"),
             };
@@ -74,6 +90,14 @@ async fn sections_that_a_replica_changed_come_from_another_one() {
     assert_eq!(copied, snapshot.sections().iter().map(Section::digest).collect::<Vec<_>>());
     let left: Vec<ReplicaId> = sources.sources.iter().map(|(replica, _)| *replica).collect();
     assert_eq!(left, [ReplicaId(0)], "the others are not asked again");
+    sources.sources.push((ReplicaId(1), source(&snapshot, swapped).await));
+    let chunks = snapshot.sections()[7].chunks();
+    assert_eq!(
+        sources.chunks(7, 0, &Vec::from_iter(chunks.iter().map(Chunk::digest))).await.unwrap(),
+        chunks
+    );
+    sources.sources.insert(0, (ReplicaId(3), source(&snapshot, endless).await));
+    assert_eq!(sources.lengths(&offer).await.unwrap(), snapshot.lengths());
 }
 
 /// A replica whose status after so many earlier questions is `status`. Returns the last checkpoints that its

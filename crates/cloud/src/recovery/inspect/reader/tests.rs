@@ -2,14 +2,14 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use smr_app::Behaviour;
-use smr_app::state::Section;
+use smr_app::state::{Chunk, Section};
 use smr_app::{HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
-use smr_plan::Application;
+use smr_rows::state::{Chunks, Sections, Wanted};
 use smr_uds::{Seeded, preset};
+use smr_wire::ClientId;
 
 use super::*;
-use crate::state::service::tests::blueprint;
 
 /// The state of a bank with 300 accounts, two timers, and a command that waits.
 fn bank() -> Vec<Chunk> {
@@ -33,16 +33,28 @@ fn query(subject: Subject, prefix: &str, direction: Direction, limit: usize) -> 
     Query { subject, selection: Selection::Prefix(prefix.into()), direction, limit }
 }
 
-/// The chunks of the application arrive one by one. With `own`, they are these.
-fn inspected(query: &Query, own: Option<&[Chunk]>) -> Result<Inspection, InspectError> {
-    let (state, mut blueprint) = (bank(), blueprint("bank", 1));
-    blueprint.application = Application::Builtin("bank".to_owned());
-    let (host, application) = HostState::read(&state).unwrap();
-    let (first, rest) = own.unwrap_or(application).split_at(1);
+/// A section for each chunk.
+struct Singly(Vec<u8>, Vec<Chunk>);
+
+impl Sections for Singly {
+    fn lengths(&self) -> &[u8] {
+        &self.0
+    }
+
+    fn read(&mut self, wanted: Wanted) -> std::io::Result<Vec<Chunk>> {
+        Ok(vec![self.1[wanted.section].clone()])
+    }
+}
+
+/// With `own`, these are the chunks of the application.
+fn inspected(query: &Query, own: Option<&[Chunk]>) -> Result<Inspection, ReadError> {
+    let state = bank();
+    let (_, application) = HostState::read(&state).unwrap();
+    let chunks = [&state[..state.len() - application.len()], own.unwrap_or(application)].concat();
+    let mut sections = Singly(vec![1; chunks.len()], chunks);
+    let state = State::open(Chunks::new(&mut sections, &drop))?;
     let admitted = Admitted { slot: Slot(1), time: Timestamp(100), carried: Vec::new() };
-    let mut reader = Reader::new(&blueprint, &admitted, query, &host, first);
-    rest.chunks(1).for_each(|chunk| reader.read(chunk));
-    reader.finish()
+    Reader { state, encoding: Encoding::Numbers, query }.answer(ServiceName::new("bank").unwrap(), &admitted)
 }
 
 fn text(text: &str) -> Shown {
@@ -92,6 +104,6 @@ fn an_unknown_container_is_refused_and_an_own_snapshot_has_only_a_size() {
         let own = [Chunk::new(bytes.into()), Chunk::new(vec![0; 4])];
         let all = inspected(&query(Subject::Overview, "", Direction::Forward, 9), Some(&own)).unwrap();
         assert_eq!((all.containers, all.snapshot_bytes), (None, Some(12)));
-        assert!(matches!(inspected(&seats, Some(&own)), Err(InspectError::OwnSnapshot)));
+        assert!(matches!(inspected(&seats, Some(&own)), Err(ReadError::State(StateError::OwnSnapshot))));
     }
 }
