@@ -148,7 +148,9 @@ impl Attempt<'_> {
             }
             None => (self.uploads().read(restore.key)?, Vec::new()),
         };
-        let blueprint = description::plan_restore(text, &uploaded).map_err(refused)?;
+        let mut blueprint = description::plan_restore(text, &uploaded).map_err(refused)?;
+        // A spec cannot have any, since they name hosts and files for the operator.
+        blueprint.webhooks.clear();
         if restore.archive.is_none() {
             self.uploads().take()?;
         }

@@ -13,8 +13,9 @@ use smr_archive::{Access, Archive, Location, Store, Until};
 use smr_cloud::point_in_time::{Recovered, parse_until, recover};
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
 use smr_cloud::restore::Backup;
-use smr_cloud::{DeployOptions, Home};
+use smr_cloud::{DeployOptions, Home, Record};
 use smr_plan::{ArchivePolicy, Place};
+use smr_text::units::DAY_MS;
 
 use crate::archive::Bucket;
 use crate::resource::{Key, Restore};
@@ -69,6 +70,7 @@ impl Request {
         state.rewind().map_err(words)?;
         let (backup, builds) =
             Backup::read_replayed(Path::new("the replayed state"), state, home).map_err(words)?;
+        check_replayed(backup.record(), builds.len()).map_err(refused)?;
         if key == Key::Same && !backup.has_keys() {
             return Err(refused("the archive has no keys: restore it with `key: new`"));
         }
@@ -79,8 +81,13 @@ impl Request {
     }
 
     fn until(&self) -> Result<Until, String> {
-        let parsed = self.until.as_ref().map(|text| parse_until(text, smr_node::clock()));
-        parsed.unwrap_or(Ok(Until::End)).map_err(|why| format!("`until`: {why}"))
+        let (Some(text), now) = (&self.until, smr_node::clock()) else { return Ok(Until::End) };
+        let until = parse_until(text, now).map_err(|why| format!("`until`: {why}"))?;
+        // Each attempt reads it again, so "10 min ago" would move past the command that it is to exclude.
+        if parse_until(text, now.plus_ms(2 * DAY_MS)) != Ok(until) {
+            return Err("`until` needs a slot, or a date with a time, as in 2027-03-02T14:30:00Z".to_owned());
+        }
+        Ok(until)
     }
 
     /// After the loss of a cluster, only the prefix may be known. The error then lists the archives below it.
@@ -95,6 +102,18 @@ impl Request {
         }
         Archive::open(store, &self.bucket.passphrase).map_err(words)
     }
+}
+
+/// The spec chooses the image, which may write any record. No archiver stores one with an open change, whose
+/// places and commands would evade the checks of a spec.
+fn check_replayed(record: &Record, builds: usize) -> Result<(), &'static str> {
+    if record.change.is_some() {
+        return Err("the replayed state has an unfinished change of its members");
+    }
+    if builds > 0 && !record.blueprint.application.is_separate() {
+        return Err("the replayed state has a program that no resource can run");
+    }
+    Ok(())
 }
 
 /// The work of the pod. Returns the notes for the status.
@@ -124,6 +143,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::description::tests::planned;
+
+    #[test]
+    fn a_pod_brings_no_change_and_no_program_for_a_builtin() {
+        let spec = json!({ "application": { "builtin": "kv" }, "wish": { "survives": ["machine"] } });
+        let mut record = Record::new(planned(&[], spec).unwrap());
+        assert_eq!([0, 1].map(|builds| check_replayed(&record, builds).is_ok()), [true, false]);
+        // The blueprint, and the replicas to replace.
+        record.change = serde_json::from_value(json!([record.blueprint, []])).unwrap();
+        assert!(check_replayed(&record, 0).is_err());
+    }
 
     #[test]
     fn a_mistake_in_a_restore_shows_before_a_pod_starts() {
@@ -134,6 +164,7 @@ mod tests {
             (Some("/data/home"), None, &bucket, "in a bucket"),
             (Some("s3://bucket/kv-1"), None, &json!(null), "needs `backups`"),
             (Some("s3://bucket/kv-1"), Some("soon"), &bucket, "`until`: "),
+            (Some("s3://bucket/kv-1"), Some("10 min ago"), &bucket, "a date with a time"),
         ] {
             let restore =
                 Restore { key: Key::New, archive: archive.map(Into::into), until: until.map(Into::into) };
