@@ -98,7 +98,9 @@ impl Controller {
         let replayed = self.replay(archive, Until::End, on).await?;
         let mut blueprint =
             at_places_of(&replayed.recovered.backup.record().blueprint, to).map_err(Failure::of)?;
+        // Both may have changed since the base.
         blueprint.webhooks.clone_from(&to.webhooks);
+        blueprint.settings.clone_from(&files.record.blueprint.settings);
         self.impose(&mut blueprint).await?;
         if self.dir.path().exists() {
             std::fs::remove_dir_all(self.dir.path()).map_err(Failure::of)?;
