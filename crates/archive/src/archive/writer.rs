@@ -19,7 +19,8 @@ const PACK_BYTES: usize = 8 << 20;
 pub enum Reuse {
     /// None, so the base has nothing but its own state.
     Nothing,
-    /// Those from this time on. A pack also has outdated chunks, so this limits how long a deleted value stays.
+    /// Those from this time on. A pack also has outdated chunks, so this limits how long a deleted value
+    /// stays.
     Since(Timestamp),
 }
 
@@ -33,7 +34,7 @@ pub struct BaseWriter {
     known_chunks: BTreeMap<Digest, Run>,
     manifest: Manifest,
     open: OpenPack,
-    /// Uploaded packs that no manifest names yet.
+    /// Packs that may have reached the store, and that no manifest names yet.
     written: Vec<Pack>,
     uploaded: u64,
 }
@@ -86,7 +87,8 @@ impl BaseWriter {
         Ok(writer)
     }
 
-    /// Shares the packs of which `parent` uses at least half. So a restore fetches about twice the state at most.
+    /// Shares the packs of which `parent` uses at least half. So a restore fetches about twice the state at
+    /// most.
     fn inherit(&mut self, parent: Manifest, since: Timestamp) -> Result<(), Error> {
         let present = BTreeSet::from_iter(self.archive.list(PACKS, Pack::parse)?);
         let mut shared = BTreeSet::new();
@@ -158,9 +160,9 @@ impl BaseWriter {
     fn upload(&mut self) -> Result<(), Error> {
         let OpenPack { pack, chunks, digests, .. } = &self.open;
         if !chunks.is_empty() {
+            self.written.push(*pack);
             self.uploaded += self.archive.write(&pack.name(PACKS), &smr_wire::encode(chunks))?;
             self.uploaded += self.archive.write(&pack.name(DIGESTS), &smr_wire::encode(digests))?;
-            self.written.push(*pack);
             self.open = OpenPack::new(self.began);
         }
         Ok(())

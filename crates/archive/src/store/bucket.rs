@@ -102,13 +102,18 @@ impl Objects for Bucket {
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let key = self.key(name);
         let send = |credentials: Option<&Credentials>| {
-            let mut action = self.bucket.put_object(credentials, &key);
             // All other names are unique.
-            if name != KEY {
-                return self.agent.put(action.sign(VALIDITY).as_str()).send(bytes);
+            if name == KEY {
+                let mut action = self.bucket.put_object(credentials, &key);
+                action.headers_mut().insert("if-none-match", "*");
+                let request = self.agent.put(action.sign(VALIDITY).as_str()).header("if-none-match", "*");
+                let response = request.send(bytes)?;
+                // A store without conditions relies on the caller, which has just found no key.
+                if response.status() != StatusCode::NOT_IMPLEMENTED {
+                    return Ok(response);
+                }
             }
-            action.headers_mut().insert("if-none-match", "*");
-            self.agent.put(action.sign(VALIDITY).as_str()).header("if-none-match", "*").send(bytes)
+            self.agent.put(self.bucket.put_object(credentials, &key).sign(VALIDITY).as_str()).send(bytes)
         };
         self.ask(Some("PreconditionFailed").filter(|_| name == KEY), send).map(drop)
     }

@@ -142,9 +142,11 @@ impl Recovery<'_> {
         let state = replay.run(state, reached, self.on_step)?;
         let (mut system, application) = state.read(&header.genesis).map_err(unusable)?;
         let end = last_point(self.archive)?.unwrap_or(reached);
-        if matches!(until, Until::Time(time) if time > end.time) {
+        // A running service has extended its archive during the replay.
+        let read = route.pieces.last().map_or(route.base.point, |piece| piece.last);
+        if matches!(until, Until::Time(time) if time > read.time) {
             self.warnings
-                .push(format!("the archive ends at {end}; later commands, if there were any, are missing"));
+                .push(format!("the archive ends at {read}; later commands, if there were any, are missing"));
         }
         if let refused @ 1.. = drop_unfinished(&mut system) {
             let commands = counted(refused, "command");

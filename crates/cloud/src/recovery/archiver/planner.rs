@@ -158,6 +158,11 @@ impl Planner {
                 (is_due && !self.backlog.is_empty()).then(|| Job::Log(self.backlog.piece()))
             }
             _ if facts.is_stopping => None,
+            (Kind::Program, _) => {
+                let reuse =
+                    if self.notes.needs_full_base { Reuse::Nothing } else { Reuse::Since(Timestamp(0)) };
+                facts.programs.difference(&self.programs).next().map(|digest| Job::Program(*digest, reuse))
+            }
             (Kind::Survey, None) => Some(Job::Survey(self.notes.end())),
             (Kind::Survey, Some(_)) | (_, None) => None,
             (Kind::Watch, _) => self
@@ -165,11 +170,6 @@ impl Planner {
                 .base
                 .filter(|_| is_time(WATCH_EVERY_MS.min(every_ms)))
                 .map(|it| Job::Watch(it.slot)),
-            (Kind::Program, _) => {
-                let reuse =
-                    if self.notes.needs_full_base { Reuse::Nothing } else { Reuse::Since(Timestamp(0)) };
-                facts.programs.difference(&self.programs).next().map(|digest| Job::Program(*digest, reuse))
-            }
             (Kind::Base, Some(catalog)) => self.due_base(catalog, facts, now).map(Job::Base),
             // An archiver that the replicas no longer obey must leave the archive to its successor.
             (Kind::Expire, _) => {

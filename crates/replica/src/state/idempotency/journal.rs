@@ -118,6 +118,10 @@ impl Journal {
         for segment in self.segments[first..].iter_mut().take_while(|segment| Some(segment.slot) == slot) {
             let mut records = segment.records();
             let Some(record) = records.iter_mut().find(|record| record.about == about) else { continue };
+            // No later purge visits this segment.
+            if record.outcome == Some(PURGED) {
+                return;
+            }
             record.outcome = Some(outcome.clone());
             return replace(segment, &records, self.index.get_mut());
         }

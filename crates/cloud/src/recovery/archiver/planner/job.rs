@@ -38,7 +38,8 @@ impl Kind {
             _ if self == other => false,
             // The archive may have another key afterwards.
             (Kind::Open, later) => later != Kind::Log,
-            (Kind::Log, _) | (Kind::Program, Kind::Base) => true,
+            // Listing the log takes minutes, and so does deleting a day of it. A restore needs these sooner.
+            (Kind::Log | Kind::Program, _) | (_, Kind::Program) | (Kind::Base, Kind::Expire) => true,
             // A check may take hours. The other jobs change or read what the planner knows of the bases.
             (_, later) => later == Kind::Check,
         }

@@ -130,6 +130,18 @@ fn a_base_follows_the_period_a_long_log_and_a_release_whose_program_comes_first(
 }
 
 #[test]
+fn a_slow_retention_delays_neither_a_program_nor_the_base_after_a_gap() {
+    for (slow, uploads) in [(Kind::Expire, "log 6-7, program, base"), (Kind::Survey, "log 6-7, program")] {
+        let mut case = Case { held: Some(slow), ..Case::new() };
+        case.after(EXPIRE_EVERY_MS);
+        assert!(case.waiting.is_some());
+        case.facts.programs = [Digest([2; 32])].into();
+        case.decide(6, 7);
+        assert_eq!(case.after(0), uploads);
+    }
+}
+
+#[test]
 fn the_base_after_a_purge_waits_for_the_log_and_shares_nothing() {
     let mut case = Case { held: Some(Kind::Log), ..Case::new() };
     case.decide(1, 5);
