@@ -45,6 +45,12 @@ entries = app.stream("entries", readable=True, until_acknowledged=True)
 notices = app.stream("notices", readable=True, until_acknowledged=True, bytes_max=1024)
 runs = app.table("runs")
 permits = app.table("permits")
+imported = app.table("imported")
+secrets_of = app.table("secrets")
+recent = app.table("recent")
+# Releases and rollbacks build, change and drop the index.
+INDEXED = [[], ["account", "amount"], ["amount"]][BUILD % 3]
+by_fields = recent.index("by_fields", INDEXED) if INDEXED else None
 
 
 def double(ctx: Context, account: str, balance: Any) -> Any:
@@ -91,6 +97,7 @@ def deposit(ctx: Context, name: str, account: str, amount: str, delay_ms: str) -
     position = record(ctx, "deposit", name)
     balance = (balances.get(ctx, account) or 0) + whole(amount) * UNIT
     balances.put(ctx, account, balance)
+    recent.put(ctx, str(position % 50), {"account": account[:9], "amount": whole(amount)})
     if whole(delay_ms):
         ctx.set_timer(name, timedelta(milliseconds=whole(delay_ms)), "remind", name)
     return json.dumps({"position": position, "balance": balance // UNIT})
@@ -127,6 +134,27 @@ def tail(ctx: Context) -> str:
     counted, last = length.get(ctx), journal.scan(ctx, limit=1, backwards=True)
     keys = [key for key, _ in last]
     return json.dumps([counted, int(keys[0][:9]) if any(journal.get_many(ctx, keys)) else 0])
+
+
+@app.command(reads_only=True)
+def index_and_scan(ctx: Context) -> str:
+    """The rows of one table at one moment: from the pages of its index, and from a scan."""
+    indexed: list[Any] = []
+    cursor = None
+    while by_fields:
+        found = by_fields.range(ctx, limit=20, cursor=cursor)
+        indexed += ([key, row] for key, row in found)
+        if not (cursor := found.cursor):
+            break
+    return json.dumps({"fields": INDEXED, "indexed": indexed, "scanned": dict(recent.scan(ctx))})
+
+
+@app.command
+def confide(ctx: Context, secret: str) -> str:
+    """Replaces the secret, and replies with the previous one."""
+    previous = secrets_of.get(ctx, "patient")
+    secrets_of.put(ctx, "patient", secret)
+    return json.dumps([previous])
 
 
 @app.command

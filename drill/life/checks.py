@@ -4,9 +4,11 @@ from datetime import timedelta
 from random import Random
 from typing import Any
 
+from .clients import read_audit
 from .model.facts import Audit, require
 from .model.health import Health, verify_no_masked_fault
 from .model.readers import verify_stream
+from .model.records import verify_index
 from .project import NAME
 from .service import Service
 
@@ -19,10 +21,11 @@ def after_step(service: Service, random: Random) -> None:
     _checkpoint_forms(service, status["replicas"])
     service.clients.repeat_writes(random)
     service.clients.wait(service.visitors.lack_refusal)
-    audit, timers = _audit(service)
+    audit, timers = verified_audit(service)
     _events_arrive(service, audit)
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
     _patients_are_whole(service)
+    verify_index(**service.clients.read("index_and_scan"))
     verify_no_masked_fault(service.status()[1], service.logs(), model.culprits)
 
 
@@ -69,11 +72,12 @@ def stable_slot(replica: Any) -> int:
     return replica["checkpoint_slot"] or 0
 
 
-def _audit(service: Service) -> tuple[Audit, dict[str, int]]:
+def verified_audit(service: Service) -> tuple[Audit, dict[str, int]]:
     model = service.model
     seen = model.history.seen
-    audit = service.clients.audit()
+    audit = read_audit(service.clients.read)
     require(audit.version == model.version, f"{audit.version} answers; the model has {model.version}")
+    model.audited[audit.now_ms] = len(model.releases)
     with service.clients.lock:
         return audit, model.history.verify(audit, seen_before=seen)
 
@@ -98,7 +102,7 @@ def _events_arrive(service: Service, audit: Audit) -> None:
 
 def _timers_fire(service: Service, due: set[str]) -> None:
     def problem() -> str | None:
-        left = due and due.intersection(_audit(service)[1])
+        left = due and due.intersection(verified_audit(service)[1])
         return f"the due timer {min(left)} has not fired" if left else None
 
     service.clients.wait(problem)

@@ -111,8 +111,11 @@ class Clients:
                 require(writing.acquire(timeout=_DEADLINE_S), "a writer has no reply")
                 held.callback(writing.release)
             yield
-            with self.lock:
-                self._repeated.update(self._model.history.writes)
+            self.repeat_no_earlier_write()
+
+    def repeat_no_earlier_write(self) -> None:
+        with self.lock:
+            self._repeated.update(self._model.history.writes)
 
     def replace_teller(self, teller: sdk.Client) -> None:
         """No write may be open."""
@@ -126,14 +129,8 @@ class Clients:
         """Starts a worker, which passes the value of each event to `handle`."""
         self.start(lambda: self._gateways[0].consume(stream, "drill", lambda it: handle(it.value), stop=stop))
 
-    def audit(self) -> Audit:
-        state = self._read("audit")
-        journal: list[Entry] = []
-        while len(journal) < state["length"]:
-            page = self._read("page", str(len(journal) + 1), str(state["length"]))
-            require(page, f"the journal has {len(journal)} of {state['length']} entries")
-            journal += map(Entry._make, page)
-        return Audit(Version(*state["version"]), journal, state["balances"], state["timers"], state["now_ms"])
+    def read(self, *words: str) -> Any:
+        return self._insist(f"`{words[0]}`", partial(self._call, self._gateways[0], words))
 
     def read_stream(self, count: int) -> list[Event]:
         """The first events, as a new subscriber gets them."""
@@ -211,9 +208,6 @@ class Clients:
             self._model.history.acknowledge(attempt, receipt)
         return receipt
 
-    def _read(self, *words: str) -> Any:
-        return self._insist(f"`{words[0]}`", partial(self._call, self._gateways[0], words))
-
     def _insist(self, what: str, attempt: Callable[[], _T | None]) -> _T:
         reply: _T | None = None
 
@@ -252,6 +246,16 @@ class Clients:
             self._failure = self._failure or Violation(f"a reader of the stream failed: {error!r}")
         except Exception as error:
             self._failure = self._failure or error
+
+
+def read_audit(read: Callable[..., Any]) -> Audit:
+    state = read("audit")
+    journal: list[Entry] = []
+    while len(journal) < state["length"]:
+        page = read("page", str(len(journal) + 1), str(state["length"]))
+        require(page, f"the journal has {len(journal)} of {state['length']} entries")
+        journal += map(Entry._make, page)
+    return Audit(Version(*state["version"]), journal, state["balances"], state["timers"], state["now_ms"])
 
 
 def _event(event: sdk.Event[Any] | sdk.Gap) -> Event:

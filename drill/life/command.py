@@ -10,6 +10,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from . import project
 from .model.facts import Violation, require
 
 # Above the command's own timeouts, whose errors say more.
@@ -41,7 +42,10 @@ class Command:
 
     def use_own_offer(self) -> None:
         """Starts an offer on loopback. All later commands act there."""
-        server = self.start("serve", "--listen", "127.0.0.1:0", "--dir", "offer", "--domain", _DOMAIN)
+        project.write_passphrase(self._folder)
+        (self._folder / "archive.toml").write_text(project.ARCHIVE)
+        flags = ("--dir", "offer", "--domain", _DOMAIN, "--archive", "archive.toml")
+        server = self.start("serve", "--listen", "127.0.0.1:0", *flags)
         login = [str(self._program), "login", server["url"]]
         subprocess.run(
             login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True

@@ -11,6 +11,7 @@ from .model.facts import Version
 NAME = "drill"
 DESCRIPTION = "drill.toml"
 PASSPHRASE = "passphrase"
+ARCHIVE = f'[backups]\nto = "archive"\npassphrase_file = "{PASSPHRASE}"\n'
 
 # Each release copies the whole environment, so it has only the modules that the application imports.
 _MODULES = ("smrcloud", "greenlet", "grpc", "google", "typing_extensions")
@@ -22,10 +23,14 @@ _WISHES = {"paxos": _CRASH, "mencius": _CRASH, "pbft": _BYZANTINE, "minbft": _CO
 
 def create(folder: Path) -> None:
     shutil.copy(Path(__file__).parent.parent / "application.py", folder)
-    (folder / PASSPHRASE).touch(0o600)
-    (folder / PASSPHRASE).write_text("the passphrase of the drill\n")
+    write_passphrase(folder)
     venv.create(folder / "venv", symlinks=True)
     _install(folder, _MODULES)
+
+
+def write_passphrase(folder: Path) -> None:
+    (folder / PASSPHRASE).touch(0o600)
+    (folder / PASSPHRASE).write_text("the passphrase of the drill\n")
 
 
 def create_for_node(folder: Path, tool: str) -> None:
@@ -47,12 +52,12 @@ def _install(folder: Path, modules: tuple[str, ...]) -> None:
         (site / source.name).symlink_to(source)
 
 
-def describe(folder: Path, version: Version, protocol: str, access: str, *, is_offered: bool) -> None:
+def describe(folder: Path, version: Version, protocol: str, sections: str, *, is_offered: bool) -> None:
     _install(folder, _MODULES + (_MODULES_FOR_TYPES if version.fields else ()))
     command = ["venv/bin/python", "application.py", *map(str, version)]
     describe_command(folder, command, protocol, is_offered=is_offered)
     with (folder / DESCRIPTION).open("a") as description:
-        description.write(access)
+        description.write(sections)
 
 
 def describe_command(folder: Path, command: list[str], protocol: str, *, is_offered: bool = False) -> None:

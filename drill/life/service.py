@@ -16,14 +16,14 @@ from .visitors import Visitors
 # The flags of each. Only the first one knows for how long the service keeps idempotency keys.
 _GATEWAYS = (("--keys-for", "7d"), ())
 _KEY = "client.key"
-_ACCESS = '[access]\nclients = ["{}"]\n[web]\n'
+_ACCESS = '[access]\nclients = ["{}"]\n[web]\n' + project.ARCHIVE
 _OFFERED_ACCESS = '[web]\ngateways = ["{}"]\n'
 
 
 class Service:
     def __init__(self, command: Command, folder: Path, model: Model, seed: int) -> None:
         """Creates the service, and starts its clients."""
-        self.command, self.model, self._folder = command, model, folder
+        self.command, self.model, self.folder = command, model, folder
         # The details of the current step, for the report.
         self.notes: list[str] = []
         # If set, `administer` kills its next command after this share of the usual time.
@@ -34,7 +34,7 @@ class Service:
         key, flags = command.new_key(_KEY), ("--key", _KEY)
         self.as_client: tuple[str, ...] = () if command.is_offered else flags
         as_relay = flags if command.is_offered else ()
-        self._access = (_OFFERED_ACCESS if command.is_offered else _ACCESS).format(key)
+        self._sections = (_OFFERED_ACCESS if command.is_offered else _ACCESS).format(key)
         self.apply()
         self._gateways = [*((*own, *self.as_client) for own in _GATEWAYS), ("--public", *as_relay)]
         self._addresses = ["127.0.0.1:0"] * len(self._gateways)
@@ -58,7 +58,7 @@ class Service:
         """Gives the service the version and the protocol of the model."""
         is_offered = self.command.is_offered
         project.describe(
-            self._folder, self.model.version, self.model.protocol, self._access, is_offered=is_offered
+            self.folder, self.model.version, self.model.protocol, self._sections, is_offered=is_offered
         )
         self.administer("apply", DESCRIPTION, *flags, *(("--cores", "1") if is_offered else ()))
 

@@ -19,6 +19,8 @@ from typing import Any
 from life.command import Command
 from life.model.facts import require
 
+from . import PROGRAM
+
 _SERVER = Path(__file__).parents[2] / "crates/smrcloud/tests/processes/archive/s3_server.sh"
 _DEADLINE_S = 900
 _DESCRIPTION = """name = "kv"
@@ -157,9 +159,8 @@ def main() -> None:
     parser.add_argument("--megabytes", type=int, default=1000)
     parser.add_argument("--seconds", type=int, default=5, help="of each of the six runs for the write rate")
     arguments = parser.parse_args()
-    program = Path(os.environ.get("SMRCLOUD") or shutil.which("smrcloud") or "smrcloud").resolve()
     with tempfile.TemporaryDirectory() as folder, _s3_server(Path(folder) / "s3") as endpoint:
-        service = Service(program, Path(folder), endpoint)
+        service = Service(PROGRAM, Path(folder), endpoint)
         try:
             measure(service, arguments.megabytes, arguments.seconds)
         finally:

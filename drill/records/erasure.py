@@ -1,4 +1,4 @@
-"""Measures a purge under load: `drill/run records erasure SMRCLOUD MEGABYTES [PROTOCOL]`."""
+"""Measures a purge under load: `drill/run records erasure MEGABYTES [PROTOCOL]`."""
 
 import random
 import subprocess
@@ -18,14 +18,16 @@ from life.command import Command
 from life.model.facts import require
 from life.project import DESCRIPTION, NAME
 
+from . import PROGRAM
+
 _CLIENTS = 8
 _BASELINE_S = 15
 
 
-def main(program: str, megabytes: str, protocol: str = "paxos") -> None:
+def main(megabytes: str = "1000", protocol: str = "paxos") -> None:
     with TemporaryDirectory() as name:
         folder = Path(name)
-        command = Command(Path(program).resolve(), folder)
+        command = Command(PROGRAM, folder)
         project.describe_application(folder, 'builtin = "kv"', protocol)
         command.run("apply", DESCRIPTION)
         try:

@@ -18,6 +18,8 @@ from life.command import Command
 from life.model.facts import require
 from life.project import DESCRIPTION, NAME
 
+from . import PROGRAM
+
 _MEMORY_MIB_MAX = 256
 _BACKUP = "ward.backup"
 _APPLICATION = 'command = ["venv/bin/python", "export_ward.py"]'
@@ -34,10 +36,9 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=1_000_000, help="each tenth has a timer")
     parser.add_argument("--note-bytes", type=int, default=40, help="of each row")
     options = parser.parse_args()
-    program = Path(os.environ.get("SMRCLOUD") or shutil.which("smrcloud") or "smrcloud").resolve()
     with tempfile.TemporaryDirectory(prefix="export-") as name:
         folder = Path(name)
-        command = Command(program, folder)
+        command = Command(PROGRAM, folder)
         project.create(folder)
         shutil.copy(Path(__file__).with_name("export_ward.py"), folder)
         project.describe_application(folder, _APPLICATION, "paxos")
@@ -46,7 +47,7 @@ def main() -> None:
             _fill(command, rows=options.rows, note_bytes=options.note_bytes)
             command.run("backup", NAME, _BACKUP)
             for source in (NAME, _BACKUP):
-                _measure(program, folder, source, options.rows)
+                _measure(PROGRAM, folder, source, options.rows)
         finally:
             command.stop_started()
             command.attempt("down", NAME)

@@ -19,6 +19,8 @@ from life.command import Command
 from life.model.facts import require
 from life.project import DESCRIPTION, NAME
 
+from . import PROGRAM
+
 _MEMORY_MIB_MAX = 256
 _VISITS_MAX = 20_000
 _APPLICATION = f"command = {json.dumps([sys.executable, 'imports_ward.py'])}"
@@ -34,15 +36,14 @@ def main() -> None:
         "--once", action="store_true", help="import only the CSV file; halves the replicas' memory"
     )
     options = parser.parse_args()
-    program = Path(os.environ.get("SMRCLOUD") or shutil.which("smrcloud") or "smrcloud").resolve()
     with tempfile.TemporaryDirectory(prefix="import-") as name:
         folder = Path(name)
-        command = Command(program, folder)
+        command = Command(PROGRAM, folder)
         shutil.copy(Path(__file__).with_name("imports_ward.py"), folder)
         project.describe_application(folder, _APPLICATION, "paxos", settings='state_bytes_max = "4 GiB"')
         try:
             command.run("apply", DESCRIPTION)
-            _measure(program, folder, options.rows, once=options.once)
+            _measure(PROGRAM, folder, options.rows, once=options.once)
         finally:
             command.attempt("down", NAME)
 

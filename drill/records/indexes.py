@@ -1,4 +1,4 @@
-"""Measures indexes of a Python program: `python -m records.indexes SMRCLOUD ROWS [SECONDS [PROTOCOL]]`.
+"""Measures indexes of a Python program: `drill/run records indexes ROWS [SECONDS [PROTOCOL]]`.
 
 The rates need `wrk`, since Python clients would hide the cost of the service.
 """
@@ -25,6 +25,8 @@ from life.model.facts import require
 from life.model.health import verify_no_masked_fault
 from life.project import DESCRIPTION, NAME
 
+from . import PROGRAM
+
 _SMALL_ROWS = 1000
 _FILLED_AT_ONCE = 5000
 _ROUNDS = 5
@@ -43,9 +45,9 @@ function response(status, _, body) assert(status == 200 and not body:find("error
 """
 
 
-def main(program: str, rows: str, seconds: str = "4", protocol: str = "paxos") -> None:
+def main(rows: str = "1000000", seconds: str = "4", protocol: str = "paxos") -> None:
     with TemporaryDirectory() as name:
-        command = Command(Path(program).resolve(), Path(name))
+        command = Command(PROGRAM, Path(name))
         try:
             _measure(_Orders(command, Path(name), int(rows), protocol), int(seconds))
         finally:

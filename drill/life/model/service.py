@@ -32,6 +32,8 @@ class Model:
     ward: Ward = field(default_factory=Ward)
     # The verbs of the commands that made a mistake on purpose.
     culprits: list[str] = field(default_factory=list)
+    # The number of releases at the agreed time of each audit of this history.
+    audited: dict[int, int] = field(default_factory=dict)
 
     @property
     def version(self) -> Version:
@@ -41,6 +43,12 @@ class Model:
     def replicas(self) -> int:
         return REPLICAS[self.protocol]
 
+    def versions_at(self, time_ms: int) -> list[Version]:
+        """Those that may have run at a time between two audits."""
+        first = max(count for at_ms, count in self.audited.items() if at_ms <= time_ms)
+        last = min(count for at_ms, count in self.audited.items() if at_ms > time_ms)
+        return self.releases[first - 1 : last]
+
     def release(self, *, new_migrations: int, fields: int = 0) -> None:
         build = max(version.build for version in self.releases) + 1
         self.releases.append(Version(build, self.version.migrations + new_migrations, fields))
@@ -49,6 +57,6 @@ class Model:
         """For a time at which neither the old nor the restored service runs."""
         self.protocol, self.releases = backup.protocol, [backup.version]
         self.history = self.history.restored(backup.contents)
-        self.ward = backup.ward
+        self.ward, self.audited = backup.ward, {}
         self.subscriber.restore()
         self.consumer.restore()
