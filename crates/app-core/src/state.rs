@@ -104,6 +104,7 @@ mod head;
 mod held;
 mod import;
 mod index;
+mod index_definition;
 mod journal;
 mod key;
 mod key_range;
@@ -133,6 +134,7 @@ mod tree;
 mod value;
 mod versions;
 mod view;
+mod written;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -148,13 +150,13 @@ pub use cut::{Chunking, Cut, Damaged, SOUND_WITHIN_CUTS, Taken, state_bytes};
 pub use entry::{Entries, Entry};
 pub(crate) use events::{Room, event_bytes, event_key};
 pub use events::{StreamOptions, is_event_key, stream_entry};
-pub(crate) use index::IndexBuilds;
-pub use index::{
-    INDEX_KEY_BYTES_MAX, INDEXES_NEED_ATOMIC, Index, IndexDefinition, IndexError, IndexReport, JsonField,
-    JsonRange, Query, TextOrder, is_index,
-};
 pub(crate) use import::Imports;
 pub use import::is_of_import;
+pub(crate) use index::IndexBuilds;
+pub use index::{INDEXES_NEED_ATOMIC, Index, IndexReport, Query};
+pub use index_definition::{
+    INDEX_KEY_BYTES_MAX, IndexDefinition, IndexError, JsonField, JsonRange, TextOrder, is_index,
+};
 pub(crate) use journal::Journal;
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;
@@ -193,7 +195,7 @@ pub struct State {
     /// Each is also one of the `tables`.
     streams: BTreeMap<String, Arc<events::Shared>>,
     /// Sorted by the names of their containers, which are among the `tables`.
-    indexes: Vec<Arc<index::Indexed>>,
+    indexes: Vec<Arc<stripes::Indexed>>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.
@@ -285,7 +287,7 @@ impl State {
         let queued = |table: &Arc<Stripes>| {
             let prefix = lock_key(&table.name, &[]);
             let count = table.queued() + keys.iter().filter(|key| key.starts_with(&prefix)).count();
-            (count > 0).then(|| (index::shown_container(&table.name), count))
+            (count > 0).then(|| (index_definition::shown_container(&table.name), count))
         };
         self.tables.values().filter_map(queued).collect()
     }

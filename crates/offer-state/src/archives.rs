@@ -67,17 +67,6 @@ pub struct Span {
     pub to_ms: u64,
 }
 
-/// The last point of a history that a restore includes.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Until {
-    #[default]
-    End,
-    /// Since 1970.
-    TimeMs(u64),
-    Slot(u64),
-}
-
 impl Archives {
     pub(crate) fn is_empty(&self) -> bool {
         *self == Archives::default()

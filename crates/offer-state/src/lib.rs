@@ -31,13 +31,13 @@ mod tests;
 mod usage;
 mod values;
 
-pub use archives::{Archive, ArchiveStore, Span, StoredArchive, Until};
+pub use archives::{Archive, ArchiveStore, Span, StoredArchive};
 pub use audit::AuditEntry;
 pub use customer::{Backup, Caller, Quota, Role, StoredBackup, Terms, Token};
 pub use health::{Condition, Health};
 pub use hour::Interval;
 pub use leftovers::Trace;
-pub use operation::{Answer, Operation, Outcome, Phase, ReleaseChoices, Rescue, Work};
+pub use operation::{Answer, Operation, Outcome, Phase, ReleaseChoices, Rescue, Until, Work};
 pub use prices::Prices;
 pub use refusal::{Reason, Refusal};
 pub use replicated::Replicated;

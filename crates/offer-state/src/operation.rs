@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::archives::Until;
 use crate::values::{Name, Sealed, Sha256, shortened};
 
 const LINES_MAX: usize = 100;
@@ -150,6 +149,17 @@ pub struct Outcome {
     pub backup: Option<(Sha256, u64, Sealed)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<Answer>,
+}
+
+/// The last point of a history that a restore includes.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Until {
+    #[default]
+    End,
+    /// Since 1970.
+    TimeMs(u64),
+    Slot(u64),
 }
 
 impl Answer {

@@ -7,44 +7,30 @@
 //!   TO/service-NUMBER-ID
 //! ```
 
-mod keeper;
 pub(crate) mod root;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use smr_archive::{Access, Archive, Error, Location, Store};
+use smr_archive::Location;
 use smr_cloud::Record;
 use smr_offer_state::commands::{FindArchive, GetArchiveStore, Load, SetArchiveStore};
 use smr_offer_state::{ArchiveStore, Name, Reason, Refusal, Spec, StoredArchive};
-use smr_os::files::{self, FileError, Secrecy};
-use smr_plan::ArchivePolicy;
+use smr_os::files;
 
 use crate::files::Files;
 use crate::server::{Failure, Server};
+use crate::store_settings::StoreSettings;
 use crate::sweep::is_ledger_current;
-pub(crate) use keeper::Keeper;
 
 /// Below the directory of a server: the passphrase and the credentials, as the archivers read them.
 const SECRETS_DIR: &str = "archive-secrets";
-
-const CREDENTIALS_BYTES_MAX: usize = 32 << 10;
 
 /// The change that the start of a server makes.
 #[derive(Clone)]
 pub enum Archiving {
     To(Box<StoreSettings>),
     Off,
-}
-
-/// A policy with the contents of its files.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoreSettings {
-    pub(crate) policy: ArchivePolicy,
-    location: Location,
-    pub(crate) passphrase: String,
-    credentials: Option<Vec<u8>>,
 }
 
 /// An archive of a customer, with the last known facts of its service.
@@ -68,44 +54,6 @@ impl Archiving {
             .map(|it| ArchiveStore { settings: server.key.seal(it), keep_ms: it.policy.keep_for_ms });
         server.ledger.act(Name::provider(), SetArchiveStore(store)).await?;
         refresh(server).await.map(drop)
-    }
-}
-
-impl StoreSettings {
-    /// # Errors
-    /// The location is malformed, or the credentials cannot be read.
-    pub fn read(policy: ArchivePolicy, passphrase: String) -> Result<StoreSettings, String> {
-        let read = |path: &Path| {
-            let bytes = files::read_secret(path, CREDENTIALS_BYTES_MAX).map_err(|error| error.to_string())?;
-            bytes.ok_or_else(|| format!("the credentials file {} does not exist", path.display()))
-        };
-        Ok(StoreSettings {
-            location: policy.to.parse().map_err(|error| format!("`to`: {error}"))?,
-            credentials: policy.credentials_file.as_deref().map(read).transpose()?,
-            policy,
-            passphrase,
-        })
-    }
-
-    pub(crate) fn open(&self, folder: &str) -> Result<Archive, Error> {
-        Archive::open(self.store(folder)?, &self.passphrase)
-    }
-
-    fn store(&self, folder: &str) -> Result<Store, Error> {
-        let ArchivePolicy { endpoint, region, credentials_file, .. } = self.policy.clone();
-        Store::open(&self.location.join(folder), &Access { endpoint, region, credentials_file })
-    }
-
-    fn with_files_in(mut self, dir: &Path) -> StoreSettings {
-        self.policy.passphrase_file = dir.join("passphrase");
-        self.policy.credentials_file = self.credentials.as_ref().map(|_| dir.join("credentials"));
-        self
-    }
-
-    fn write_files(&self) -> Result<(), FileError> {
-        let credentials = self.policy.credentials_file.iter().zip(self.credentials.as_deref());
-        let mut all = credentials.chain([(&self.policy.passphrase_file, self.passphrase.as_bytes())]);
-        all.try_for_each(|(path, bytes)| files::write_atomically(path, bytes, Secrecy::Secret))
     }
 }
 

@@ -14,6 +14,7 @@
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
 mod api;
+mod archive_keeper;
 mod archives;
 mod blobs;
 mod controller;
@@ -36,6 +37,7 @@ mod redaction;
 mod server;
 mod sites;
 mod start;
+mod store_settings;
 mod sweep;
 mod term;
 mod tolerance;
@@ -45,10 +47,11 @@ pub mod web;
 
 pub use api::listener::Security;
 pub use api::local::Console;
-pub use archives::{Archiving, StoreSettings};
+pub use archives::Archiving;
 pub use files::id_in;
 pub use founding::ledger_at;
 pub use packages::{Index, Packages};
 pub use recovery::Backups;
 pub use server::StartError;
 pub use start::{Config, Started};
+pub use store_settings::StoreSettings;

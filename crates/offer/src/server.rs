@@ -10,7 +10,6 @@ use smr_offer_state::{Plan, Reason, Refusal, Service, Spec};
 use smr_plan::{Blueprint, PlaceKind};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::archives::StoreSettings;
 use crate::blobs::Blobs;
 use crate::files::{self, Files, internal_name};
 use crate::key::Key;
@@ -20,6 +19,7 @@ use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::planning::{self, Unplanned, Wanted};
 use crate::redaction::Redaction;
+use crate::store_settings::StoreSettings;
 use crate::web::Domain;
 use crate::web::own_network::{OwnNetwork, hosts_of};
 

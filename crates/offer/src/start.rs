@@ -20,7 +20,8 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::api::listener::{Listener, Security};
 use crate::api::tokens::new_token;
-use crate::archives::{Archiving, Keeper, root};
+use crate::archive_keeper::Keeper;
+use crate::archives::{Archiving, root};
 use crate::blobs::Blobs;
 use crate::files::Files;
 use crate::founding::{self, ledger_dir};

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use smr_os::files::{self, Secrecy};
 use smr_plan::ArchivePolicy;
 
 use crate::api::Api;
 use crate::description;
+use crate::resource::BackupsSpec;
 use crate::service::Service;
 use crate::status::words;
 
@@ -21,14 +22,6 @@ const SECRET_TYPE: &str = "smrcloud.com/archive";
 const KEYS: [&str; 5] = ["to", "keep_for", "every", "endpoint", "region"];
 
 const REGION: &str = "us-east-1";
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct BackupsSpec {
-    #[serde(default)]
-    secret: String,
-    #[serde(flatten)]
-    described: Map<String, Value>,
-}
 
 /// A policy, and the contents of its files.
 #[derive(Serialize, Deserialize)]

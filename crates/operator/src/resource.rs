@@ -4,7 +4,6 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use smr_cloud::provider::Remains;
 
-use crate::archive::BackupsSpec;
 use crate::status::Status;
 
 /// The name of the objects in `manifests.yaml`.
@@ -65,6 +64,14 @@ pub(crate) struct Restore {
 pub(crate) enum Key {
     New,
     Same,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct BackupsSpec {
+    #[serde(default)]
+    pub(crate) secret: String,
+    #[serde(flatten)]
+    pub(crate) described: Map<String, Value>,
 }
 
 impl Resource {

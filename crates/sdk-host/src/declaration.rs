@@ -1,5 +1,7 @@
 //! What an application says of itself, checked.
 
+pub(crate) mod indexes;
+
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -13,7 +15,6 @@ use smr_proto::v1::{self, Command, Container, Convert, Declaration, Migration, P
 use smr_wire::web::Allow;
 
 use crate::import_schemas::RowSchemas;
-use crate::indexes;
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
 use crate::rules::Rules;
 
@@ -196,7 +197,7 @@ fn check_migrations(migrations: &[Migration], keeper: Keeper) -> Result<(), Stri
     Ok(())
 }
 
-pub(crate) fn check_name(name: &str) -> Result<(), String> {
+fn check_name(name: &str) -> Result<(), String> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name {
         return Ok(());
     }

@@ -17,7 +17,6 @@ mod dispatcher;
 mod host;
 mod import;
 mod import_schemas;
-mod indexes;
 pub mod limits;
 mod link;
 mod migration;

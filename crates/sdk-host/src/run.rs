@@ -19,8 +19,8 @@ use smr_wire::Timestamp;
 use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::broken::Broken;
+use crate::declaration::indexes;
 use crate::declaration::{Declared, stream_options};
-use crate::indexes;
 use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
 
 type Bytes = Vec<u8>;

@@ -6,6 +6,9 @@ mod administrator;
 mod adopt;
 mod agent;
 mod apply;
+mod archive;
+mod archived_commands;
+mod archiver;
 mod at;
 mod atomicity;
 mod audit;
@@ -29,6 +32,7 @@ mod dev;
 mod down;
 mod drain;
 mod entry_points;
+mod export;
 mod fleet;
 mod fuzz;
 mod gateway;
@@ -134,8 +138,8 @@ verbs! {
         /// Show the containers, entries, timers and waiting commands.
         ///
         /// They come from a certified state with everything that was acknowledged before the command began,
-        /// or from a backup. The service takes a checkpoint and sends all of it, so this takes as long as a
-        /// backup. It needs the administrator's key.
+        /// or from a backup. The service takes a checkpoint, and sends the parts with the selected entries.
+        /// It needs the administrator's key.
         Inspect: inspect at;
         /// List, retry, cancel or park timers.
         ///
@@ -231,10 +235,13 @@ verbs! {
         Deliver: deliver at;
         /// Show how far the consumers of a stream are behind.
         Consumers: consumers at;
-        /// Copy the keys of a running etcd into a new store.
+        /// Import JSON Lines, CSV, or the keys of a running etcd.
         ///
-        /// The service has `builtin = "etcd"`, and no client has written to it. It gets the keys of one
-        /// revision with their leases, and continues above that revision. etcd is only read.
+        /// All rows of a file are checked first. After an interruption, the same command continues, and
+        /// doubles no row.
+        ///
+        /// For --from-etcd, the service has `builtin = "etcd"`, and no client has written to it. It gets the
+        /// keys of one revision with their leases, and continues above that revision. etcd is only read.
         Import: import at;
     }
     "Change a running service" {
@@ -264,6 +271,13 @@ verbs! {
         ///
         /// The file has everything that was acknowledged before the command began. The service keeps running.
         Backup: backup at;
+        /// List the times that an archive can restore, or verify it.
+        Archive: archive;
+        /// Write the rows of a service as JSON Lines, CSV or SQL.
+        ///
+        /// They come in the order of their keys, from one certified state with everything that was
+        /// acknowledged before the command began, or from a backup. It needs the administrator's key.
+        Export: export at;
         /// Make a service from a backup, and start it in the background.
         Restore: restore at;
         /// Take over a running service on another machine.
@@ -347,6 +361,9 @@ verbs! {
         /// Take the backup that is due; the supervisor does this.
         #[command(hide = true)]
         ScheduledBackup: scheduled_backup;
+        /// Write the archive of a service; the supervisor does this.
+        #[command(hide = true)]
+        Archiver: archiver;
         /// Whether a replica works; the health check of its container asks this.
         #[command(hide = true)]
         Probe: probe;

@@ -1,6 +1,7 @@
 //! The program `smrcloud VERB`. Each verb has a file in `commands/`.
 
 mod administration;
+mod archive_access;
 mod arguments;
 mod calibration_file;
 mod callee;

@@ -83,12 +83,15 @@ fn code_map() -> &'static str {
 
 /// The floor of each crate in the code map. A crate may depend on lower floors only.
 fn floors() -> BTreeMap<&'static str, u32> {
-    let entry =
-        |row: &'static str| Some((row.split('`').nth(1)?, row.split('|').nth(1)?.trim().parse().ok()?));
+    let entries = |row: &'static str| {
+        let floor: u32 = row.split('|').nth(1)?.trim().parse().ok()?;
+        let crates = row.split('|').nth(2).filter(|cell| cell.contains('`'))?;
+        Some(crates.split('`').skip(1).step_by(2).map(move |name| (name, floor)))
+    };
     code_map()
         .lines()
         .skip(2)
-        .map(|row| entry(row).unwrap_or_else(|| panic!("no floor and crate: {row}")))
+        .flat_map(|row| entries(row).unwrap_or_else(|| panic!("no floor and crate: {row}")))
         .collect()
 }
 

@@ -6,6 +6,7 @@ mod addresses;
 mod advice;
 mod agents;
 mod answers;
+mod archive;
 mod backups;
 mod bench;
 mod bookings;

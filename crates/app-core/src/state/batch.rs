@@ -1,6 +1,6 @@
 //! The size of the batches in which a migration converts entries.
 
-use super::differing::DIFFERS;
+use super::stripes::DIFFERS;
 
 /// Most entries of a batch. All replicas must have the same value.
 pub const BATCH_ENTRIES_MAX: usize = 256;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::differing::DIFFERS;
+use super::stripes::DIFFERS;
 use super::{Chunk, head, is_index, stream_entry};
 
 /// Encoded values, by the name of their container and their encoded key.

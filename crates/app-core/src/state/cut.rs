@@ -17,7 +17,7 @@ use std::sync::Arc;
 use smr_crypto::Digest;
 
 use super::chunk::Chunk;
-use super::index::shown_container;
+use super::index_definition::shown_container;
 use super::page::Page;
 use super::section::Section;
 use super::stored::{Stored, head};

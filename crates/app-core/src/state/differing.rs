@@ -4,12 +4,10 @@
 //! entry the value that f+1 replicas have, or [`DIFFERS`] if there is none. A command that reads such an
 //! entry ends with a fault. Writing it makes it readable again.
 
+use super::stripes::DIFFERS;
 use super::tree::Tree;
 use super::{State, Stripes};
 use crate::writes;
-
-/// The value of an entry on which too few replicas agree.
-pub(super) const DIFFERS: &[u8] = b"\xffSMRCLOUD: replicas have different values here\xff";
 
 /// The bytes of a value that is about to be read.
 ///

@@ -9,34 +9,21 @@
 //! hold the duplicates that exist within a command or a build.
 
 mod build;
-mod definition;
-mod json;
 mod layout;
 mod query;
-mod scalar;
 mod versions;
 
-use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use self::definition::Reason;
-pub(crate) use self::definition::shown_container;
-pub use self::definition::{IndexDefinition, IndexError, is_index};
-pub use self::json::{JsonField, JsonRange};
 pub use self::query::{Index, Query};
-pub use self::scalar::TextOrder;
 pub(super) use self::versions::Detached;
 pub(crate) use self::versions::IndexBuilds;
 pub use self::versions::IndexReport;
-use super::differing::DIFFERS;
+use super::index_definition::{Fields, IndexDefinition, JsonRange, Reason, json};
 use super::key::{Key, pair};
-use super::stripes::Stripes;
-use super::tree::Tree;
+use super::stripes::{Indexed, Stripes};
 use super::{State, Table, Value};
-
-/// Most bytes of the encoded fields and the key of a row in an index.
-pub const INDEX_KEY_BYTES_MAX: usize = 1 << 10;
 
 /// The reason why an application that is not atomic has no indexes.
 pub const INDEXES_NEED_ATOMIC: &str = "only an atomic application can have indexes";
@@ -126,73 +113,6 @@ impl State {
     pub(super) fn indexes_of(&self, table: &str) -> impl Iterator<Item = &Arc<Indexed>> {
         self.indexes.iter().filter(move |index| index.definition.table == table)
     }
-}
-
-/// An index without its types.
-pub(super) struct Indexed {
-    pub(super) definition: IndexDefinition,
-    pub(super) entries: Arc<Stripes>,
-    fields: Fields,
-}
-
-/// Encodes the fields of an encoded key and value. No result is a prefix of another one.
-type Fields = Box<dyn Fn(&[u8], &[u8]) -> Result<Option<Vec<u8>>, Reason> + Send + Sync>;
-
-/// The entry of a row.
-#[derive(PartialEq, Eq, Debug)]
-pub(super) struct IndexEntry {
-    pub(super) key: Vec<u8>,
-    pub(super) value: [u8; 2],
-}
-
-impl Indexed {
-    /// The entry of a row. One on which replicas differ has none.
-    pub(super) fn entry(
-        &self,
-        row_key: &[u8],
-        value: Option<&[u8]>,
-    ) -> Result<Option<IndexEntry>, IndexError> {
-        let Some(value) = value.filter(|value| *value != DIFFERS) else { return Ok(None) };
-        let fields = (self.fields)(row_key, value).map_err(|reason| self.definition.error(reason))?;
-        let Some(mut key) = fields else { return Ok(None) };
-        if key.len() + row_key.len() > INDEX_KEY_BYTES_MAX {
-            return Err(self.definition.error(Reason::TooLong));
-        }
-        let value = u16::try_from(key.len()).expect("it is within the limit").to_le_bytes();
-        key.extend_from_slice(row_key);
-        Ok(Some(IndexEntry { key, value }))
-    }
-
-    /// Adds the entry of a new row to a tree that no command uses yet.
-    pub(super) fn add(&self, tree: &mut Tree, row_key: &[u8], value: &[u8]) -> Result<(), IndexError> {
-        let Some(IndexEntry { key, value }) = self.entry(row_key, Some(value))? else { return Ok(()) };
-        if self.definition.is_unique && rows_with(tree, split(&key, &value).0).next().is_some() {
-            return Err(self.duplicate());
-        }
-        tree.set(&key, &value);
-        Ok(())
-    }
-
-    pub(super) fn duplicate(&self) -> IndexError {
-        self.definition.error(Reason::Duplicate)
-    }
-}
-
-impl std::fmt::Debug for Indexed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.definition.fmt(f)
-    }
-}
-
-/// The fields in an entry, and the key of its row.
-pub(super) fn split<'a>(key: &'a [u8], value: &[u8]) -> (&'a [u8], &'a [u8]) {
-    let row_key = IndexDefinition::row_key(key, value).expect("the entries of an index were checked");
-    key.split_at(key.len() - row_key.len())
-}
-
-/// The keys of the rows with these fields.
-fn rows_with<'a>(index: &'a Tree, fields: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-    index.from(Bound::Included(fields)).map_while(move |(key, _)| key.strip_prefix(fields))
 }
 
 fn typed<F: Key, K: Key, V: Value>(fields: impl Fn(K, V) -> Option<F> + Send + Sync + 'static) -> Fields {

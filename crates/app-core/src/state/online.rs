@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::batch::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, up_to_a_batch};
-use super::differing::DIFFERS;
 use super::page::Page;
+use super::stripes::DIFFERS;
 use super::tree::{Block, Load, Tree};
 
 /// The last pass of one migration.

@@ -43,7 +43,8 @@ impl<'a> Paging<'a> {
         Paging { limit: Some(rows), ..self }
     }
 
-    /// Continues after the page with this [`Page::cursor`]. With `None` or empty text, it reads the first one.
+    /// Continues after the page with this [`Page::cursor`]. With `None` or empty text, it reads the first
+    /// one.
     pub fn after(self, cursor: Option<&'a str>) -> Paging<'a> {
         Paging { cursor: cursor.map(str::trim_ascii).filter(|cursor| !cursor.is_empty()), ..self }
     }
@@ -113,8 +114,8 @@ impl<'a> Paging<'a> {
 pub struct Page<K, V> {
     /// Each with its key.
     pub rows: Vec<(K, V)>,
-    /// For [`Paging::after`]. `None` if no row follows. It contains the key and the indexed fields of the last
-    /// row, unencrypted.
+    /// For [`Paging::after`]. `None` if no row follows. It contains the key and the indexed fields of the
+    /// last row, unencrypted.
     pub cursor: Option<String>,
 }
 

@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use super::key::Key;
 use super::key_range::KeyRange;
-use super::transaction::Written;
 use super::tree::{Entries, Tree};
 use super::value::{Value, decode};
+use super::written::Written;
 
 pub(super) struct Scan<'a, K, V> {
     trees: Vec<&'a Tree>,

@@ -8,7 +8,7 @@ use smr_crypto::Digest;
 
 use super::chunk::{Chunk, RestoreError};
 use super::head::{self, TableHead};
-use super::index::is_index;
+use super::index_definition::is_index;
 use super::stripes::{STRIPES_MAX, Stripes};
 use super::tree::Tree;
 

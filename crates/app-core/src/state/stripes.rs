@@ -4,13 +4,15 @@
 //! commands on neighbouring keys rarely contend, and an entry needs no lock of its own. A command that holds
 //! all stripes excludes phantoms. Atomic commands lock keys instead; see [`super::transaction`].
 
+mod indexed;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use smr_uds::{Condvar, Mutex, MutexGuard};
 
+pub(super) use self::indexed::{IndexEntry, Indexed, rows_with, split};
 use super::chunk::RestoreError;
-use super::index::Indexed;
 use super::journal::Journal;
 use super::page::{Fits, Page, Stamp};
 use super::shown::entry_name;
@@ -25,6 +27,9 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of stripes of a table.
 pub const STRIPES_MAX: u32 = 1 << 10;
+
+/// The value of an entry on which too few replicas agree.
+pub(super) const DIFFERS: &[u8] = b"\xffSMRCLOUD: replicas have different values here\xff";
 
 pub(super) struct Stripes {
     pub(super) name: Arc<str>,

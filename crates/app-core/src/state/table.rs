@@ -4,13 +4,13 @@ use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use super::differing::{DIFFERS, readable};
+use super::differing::readable;
 use super::entry::{Entries, Entry};
 use super::held::Held;
 use super::key::{Key, KeyBytes, Prefix};
 use super::key_range::{EVERYTHING, beginning_with, bounds};
 use super::many::Many;
-use super::stripes::Stripes;
+use super::stripes::{DIFFERS, Stripes};
 use super::value::{Value, decode, encode, writable};
 use super::view::{RangeView, View, Whole};
 use crate::writes::note;

@@ -19,7 +19,7 @@ use smr_uds::{Access, KeyRequest, Span};
 use smr_wire::Timestamp;
 
 use super::events::Shared;
-use super::index::is_index;
+use super::index_definition::is_index;
 use super::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
 use super::stored::Stored;
 use super::stripes::Stripes;
@@ -27,6 +27,7 @@ use super::timer::Timer;
 use super::timer_pages::TimerChanges;
 use super::tree::{Load, Tree};
 use super::value::{TOO_LONG, Value, fits};
+use super::written::Written;
 use crate::place::Place;
 use crate::writes::Write;
 
@@ -99,14 +100,6 @@ struct RunningLoad {
     counted: Load,
     /// Keys that were written since, each with its load in `counted`; `None` for that of the committed entry.
     uncounted: BTreeMap<Vec<u8>, Option<Load>>,
-}
-
-/// The writes of a command to one table.
-#[derive(Clone, Debug)]
-pub(super) struct Written {
-    pub(super) stripes: Arc<Stripes>,
-    /// `None` removes the entry.
-    pub(super) entries: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
 /// The reason why an attempt ends before its command does. It has no effect then.

@@ -11,9 +11,10 @@ use super::key_range::{EVERYTHING, KeyRange, beginning_with, bounds};
 use super::paging::{Page, Paging, PagingError};
 use super::scan::Scan;
 use super::stripes::Stripes;
-use super::transaction::{Transaction, Written};
+use super::transaction::Transaction;
 use super::tree::{Load, Tree};
 use super::value::{Value, decode, encode, writable};
+use super::written::Written;
 use crate::writes::note;
 
 /// A consistent view of all entries of a table. Later writes do not change it.

@@ -14,8 +14,8 @@ use crate::names::{PROGRAMS, Program};
 const CHUNK_BYTES: u64 = 256 << 10;
 
 impl Archive {
-    /// Stores a program when a service is about to run it, also if it has done so before. Returns the uploaded
-    /// bytes.
+    /// Stores a program when a service is about to run it, also if it has done so before. Returns the
+    /// uploaded bytes.
     ///
     /// # Errors
     /// The store or `source` has failed.

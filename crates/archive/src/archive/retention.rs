@@ -7,8 +7,8 @@
 //!   retention:  delete the parent --> list the manifests again --> delete the packs that none names
 //! ```
 //!
-//! So at least one of them sees the first step of the other. A pack that no manifest has named yet stays until
-//! its upload must have ended.
+//! So at least one of them sees the first step of the other. A pack that no manifest has named yet stays
+//! until its upload must have ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 

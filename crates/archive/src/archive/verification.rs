@@ -23,8 +23,8 @@ pub struct Verified {
 
 impl Archive {
     /// Decrypts every object, and checks that each manifest has its packs and programs. The
-    /// [timeline](Archive::timeline) shows gaps in the log. `progress` gets the number of objects so far, and of
-    /// all.
+    /// [timeline](Archive::timeline) shows gaps in the log. `progress` gets the number of objects so far, and
+    /// of all.
     ///
     /// # Errors
     /// The store has failed.

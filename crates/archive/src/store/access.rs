@@ -17,7 +17,8 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// How to reach a bucket. A folder needs none of it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Access {
-    /// The URL of the server. Otherwise `AWS_ENDPOINT_URL_S3` or `AWS_ENDPOINT_URL` has it, or it is Amazon's.
+    /// The URL of the server. Otherwise `AWS_ENDPOINT_URL_S3` or `AWS_ENDPOINT_URL` has it, or it is
+    /// Amazon's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// Otherwise `AWS_REGION` or `AWS_DEFAULT_REGION` has it, or it is `us-east-1`.

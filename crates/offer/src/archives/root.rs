@@ -6,9 +6,9 @@ use smr_archive::{Archive, Error, Point, Reuse};
 use smr_offer_state::commands::PlaceUse;
 use smr_wire::Slot;
 
-use super::StoreSettings;
 use crate::key::Key;
 use crate::server::Failure;
+use crate::store_settings::StoreSettings;
 
 const FOLDER: &str = "offer";
 
@@ -33,11 +33,11 @@ impl Root {
         }
     }
 
-    pub(super) fn encoded(&self) -> Vec<u8> {
+    pub(crate) fn encoded(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("plain data")
     }
 
-    pub(super) fn write(&self, settings: &StoreSettings) -> Result<(), Failure> {
+    pub(crate) fn write(&self, settings: &StoreSettings) -> Result<(), Failure> {
         let archive = settings.store(FOLDER).and_then(|it| Archive::open_or_create(it, &settings.passphrase));
         let archive = archive.map_err(Failure::of)?;
         let previous = latest(&archive)?;

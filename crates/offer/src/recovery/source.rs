@@ -11,11 +11,11 @@ use smr_text::time::utc;
 use smr_wire::Timestamp;
 
 use super::folder::{Folder, Index, Stamp};
-use crate::archives::StoreSettings;
 use crate::archives::root::Root;
 use crate::blobs::Blobs;
 use crate::key::Key;
 use crate::server::Failure;
+use crate::store_settings::StoreSettings;
 
 pub(crate) enum Source<'a> {
     Folder(&'a Path, Key),

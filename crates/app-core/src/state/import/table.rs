@@ -9,11 +9,10 @@ use smr_wire::encode_onto;
 
 use super::{Imports, part_of};
 use crate::import::{Id, Problem, Progress, Refusal, Row, key_digest};
-use crate::state::differing::DIFFERS;
-use crate::state::index::{Indexed, is_index, split};
+use crate::state::index_definition::is_index;
 use crate::state::key_range::Interval;
 use crate::state::stored::has_entries;
-use crate::state::stripes::{KEY_BYTES_MAX, Stripes};
+use crate::state::stripes::{DIFFERS, Indexed, KEY_BYTES_MAX, Stripes, split};
 use crate::state::tree::Tree;
 use crate::state::value::{TOO_LONG, fits};
 

@@ -1,12 +1,14 @@
-//! Builds an index while commands write to its table. As in an [online conversion](crate::state::online), each
-//! pass reads only the pages that have changed since the last one, and its result does not depend on that one.
+//! Builds an index while commands write to its table. As in an [online conversion](crate::state::online),
+//! each pass reads only the pages that have changed since the last one, and its result does not depend on
+//! that one.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::layout::{Change, Layout};
-use super::{IndexError, Indexed, rows_with, split};
+use crate::state::index_definition::IndexError;
+use crate::state::stripes::{Indexed, rows_with, split};
 use crate::state::tree::Tree;
 use crate::state::{counted, shown};
 

@@ -6,15 +6,17 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use super::{INDEXES_NEED_ATOMIC, IndexError, Indexed, JsonRange, split};
+use super::INDEXES_NEED_ATOMIC;
+use crate::state::index_definition::{IndexError, JsonRange};
 use crate::state::key::{Key, KeyBytes, Prefix, escaped, pair};
 use crate::state::key_range::{EVERYTHING, KeyRange, beginning_with};
 use crate::state::paging::{Page, Paging, PagingError};
+use crate::state::stripes::{Indexed, split};
 use crate::state::value::decode;
 use crate::state::{Table, Value};
 
-/// The rows of a [`Table<K, V>`], sorted by fields of type `F`; see [`State::index`](crate::state::State::index).
-/// Clones are cheap.
+/// The rows of a [`Table<K, V>`], sorted by fields of type `F`; see
+/// [`State::index`](crate::state::State::index). Clones are cheap.
 pub struct Index<F, K, V> {
     table: Table<K, V>,
     index: Arc<Indexed>,

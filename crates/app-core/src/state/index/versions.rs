@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use smr_uds::Span;
 
 use super::build::Build;
-use super::{IndexDefinition, Indexed, is_index};
 use crate::state::head::read_head;
+use crate::state::index_definition::{IndexDefinition, is_index};
 use crate::state::key_range::Interval;
+use crate::state::stripes::Indexed;
 use crate::state::tree::Tree;
 use crate::state::{BATCH_ENTRIES_MAX, Chunk, State, Stored, counted};
 

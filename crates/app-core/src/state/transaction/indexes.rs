@@ -9,11 +9,11 @@ use std::sync::Arc;
 use smr_uds::{Access, Span};
 
 use super::{Transaction, Used, Written, lock_key};
-use crate::state::index::{IndexEntry, IndexError, Indexed, split};
+use crate::state::index_definition::IndexError;
 use crate::state::key_range::{EVERYTHING, KeyRange, beginning_with};
 use crate::state::paging::{Page, Paging};
 use crate::state::scan::Scan;
-use crate::state::stripes::Stripes;
+use crate::state::stripes::{IndexEntry, Indexed, Stripes, split};
 
 /// Most rows that a query locks one by one. For more it locks the table, which costs the scheduler less.
 const LOCKED_ROWS_MAX: usize = 4096;

@@ -133,6 +133,7 @@ impl Replay<'_> {
                     program.send(&first(&builds))?;
                 }
                 Call::Stopped(next) => return Ok((program.receive_state()?, next)),
+                _ => return Err(std::io::Error::from(std::io::ErrorKind::Unsupported).into()),
             }
         }
     }

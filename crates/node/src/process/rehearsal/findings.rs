@@ -31,7 +31,7 @@ impl Findings {
         // in both cases.
         let migrates = state.restore(chunks).is_err();
         let mut undeclared = filled(state).unwrap_or_default();
-        undeclared.retain(|name| !state.declares(name));
+        undeclared.retain(|name| !state.declares(name) && !smr_app::state::is_of_import(name));
         Findings { migrates, undeclared }
     }
 

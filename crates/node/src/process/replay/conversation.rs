@@ -31,6 +31,7 @@ pub struct Task {
 
 /// The slots that a program executes. Its results are always compared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum Mandate {
     /// Those for which the log names it.
     Named,
@@ -42,6 +43,7 @@ pub enum Mandate {
 
 /// A message of the program.
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum Call {
     /// It needs further slots.
     Slots,

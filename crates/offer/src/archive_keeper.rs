@@ -15,10 +15,11 @@ use tokio::runtime;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::root::{self, Root};
-use super::{Archiving, StoreSettings, folder_of};
+use crate::archives::root::{self, Root};
+use crate::archives::{Archiving, folder_of};
 use crate::founding::ledger_dir;
 use crate::server::{Failure, Server};
+use crate::store_settings::StoreSettings;
 use crate::sweep::is_ledger_current;
 use crate::upkeep::itself;
 

@@ -2,9 +2,8 @@
 
 use serde::de::IgnoredAny;
 
-use super::Fields;
-use super::definition::{IndexDefinition, IndexError, Reason};
 use super::scalar::{TextOrder, encode, text_prefix};
+use super::{Fields, IndexDefinition, IndexError, Reason};
 use crate::state::key_range::{Interval, beginning_with};
 
 /// A field of an index.
@@ -85,7 +84,7 @@ impl JsonField {
     }
 }
 
-pub(super) fn fields(fields: &[JsonField]) -> Fields {
+pub(in crate::state) fn fields(fields: &[JsonField]) -> Fields {
     let token = |token: &str| token.replace("~1", "/").replace("~0", "~");
     let with_path =
         |field: &JsonField| (field.clone(), field.pointer.split('/').skip(1).map(token).collect());
@@ -104,7 +103,8 @@ pub(super) fn fields(fields: &[JsonField]) -> Fields {
     })
 }
 
-/// The text of a member or an item. Parsing the whole value would round its numbers, and cost each write more.
+/// The text of a member or an item. Parsing the whole value would round its numbers, and cost each write
+/// more.
 fn child<'a>(mut json: &'a [u8], token: &str) -> Option<&'a [u8]> {
     let opening = *json.first()?;
     // Each name and value follows one byte of punctuation.

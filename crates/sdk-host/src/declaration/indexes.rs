@@ -5,7 +5,7 @@ use smr_proto::v1::container::Kind;
 use smr_proto::v1::index::Order;
 use smr_proto::v1::{Container, Declaration, Index};
 
-use crate::declaration::check_name;
+use super::check_name;
 use crate::limits::{INDEX_FIELDS_MAX, INDEXES_MAX, POINTER_BYTES_MAX};
 
 /// Fails unless the host can maintain all indexes.

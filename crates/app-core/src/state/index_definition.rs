@@ -1,10 +1,19 @@
 //! The definition of an index, as the name of its container.
 
+pub(super) mod json;
+mod scalar;
+
 use std::fmt;
 use std::sync::Arc;
 
-use super::INDEX_KEY_BYTES_MAX;
-use super::json::JsonField;
+pub use self::json::{JsonField, JsonRange};
+pub use self::scalar::TextOrder;
+
+/// Most bytes of the encoded fields and the key of a row in an index.
+pub const INDEX_KEY_BYTES_MAX: usize = 1 << 10;
+
+/// Encodes the fields of an encoded key and value. No result is a prefix of another one.
+pub(super) type Fields = Box<dyn Fn(&[u8], &[u8]) -> Result<Option<Vec<u8>>, Reason> + Send + Sync>;
 
 /// Begins the name of the container. The definition follows as JSON.
 const PREFIX: &str = "\0index";
@@ -107,7 +116,6 @@ pub(super) enum Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::TextOrder;
 
     #[test]
     fn the_name_of_the_container_is_the_definition() {
