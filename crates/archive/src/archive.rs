@@ -5,6 +5,9 @@ mod retention;
 mod verification;
 mod writer;
 
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
 use borsh::BorshDeserialize;
 use smr_wire::Slot;
 
@@ -15,7 +18,7 @@ use crate::cipher::{CONTENTS_BYTES_MAX, Key, MAGIC};
 use crate::error::Error;
 use crate::location::Location;
 use crate::manifest::Manifest;
-use crate::names::{self, BASES, Base, KEY, LOG, PACKS, Piece, Point};
+use crate::names::{self, BASES, Base, KEY, LOG, PACKS, Pack, Piece, Point};
 use crate::store::Store;
 use crate::timeline::Timeline;
 
@@ -29,6 +32,8 @@ pub struct Archive {
     key: Key,
     /// The key as the store has it.
     locked: Vec<u8>,
+    /// The packs that the retention has found damaged.
+    damaged: Arc<Mutex<BTreeSet<Pack>>>,
 }
 
 #[expect(clippy::missing_errors_doc, reason = "each call fails if the store does, or an object is damaged")]
@@ -41,7 +46,7 @@ impl Archive {
             return Err(Error::Form(location()));
         }
         let key = Key::unlock(&locked, passphrase).ok_or_else(|| Error::Passphrase(location()))?;
-        Ok(Archive { store, key, locked })
+        Ok(Archive { store, key, locked, damaged: Arc::default() })
     }
 
     /// Of several processes that create an archive at once, all get the key of the first.

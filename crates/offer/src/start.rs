@@ -163,6 +163,8 @@ async fn start(config: Config) -> Result<Started, Failure> {
     let token = register(&server, places, stated.is_some(), config.adds_token, lost, &mut warnings).await?;
     let mut archiving = config.archiving;
     if let Some(stated) = archiving.take_if(|_| lost == Lost::ReturnsFromArchive) {
+        // A repeated restore has not read the store, which may be that of another offer.
+        stated.settings().map_or(Ok(()), |settings| root::check(settings, Some(&server.key)))?;
         // The credentials in the ledger may have ended with the machines.
         server.machines.note_ledger_is_current();
         stated.apply(&server).await?;

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use smr_archive::{Access, Archive, Location, Store, Until};
 use smr_cloud::point_in_time::{Recovered, parse_until, recover};
 use smr_cloud::provider::kubernetes::{PodVerb, run_once};
-use smr_cloud::restore::Backup;
+use smr_cloud::restore::{Backup, forget_machines};
 use smr_cloud::{DeployOptions, Home, Record};
-use smr_plan::{ArchivePolicy, Place};
+use smr_plan::{Application, ArchivePolicy, Place};
 use smr_text::units::DAY_MS;
 
 use crate::archive::Bucket;
@@ -68,9 +68,10 @@ impl Request {
             return Err(format!("the replay of the archive ends with code {}: {why}", output.code).into());
         };
         state.rewind().map_err(words)?;
-        let (backup, builds) =
+        let (mut backup, builds) =
             Backup::read_replayed(Path::new("the replayed state"), state, home).map_err(words)?;
         check_replayed(backup.record(), builds.len()).map_err(refused)?;
+        forget_machines(&mut backup);
         if key == Key::Same && !backup.has_keys() {
             return Err(refused("the archive has no keys: restore it with `key: new`"));
         }
@@ -110,7 +111,10 @@ fn check_replayed(record: &Record, builds: usize) -> Result<(), &'static str> {
     if record.change.is_some() {
         return Err("the replayed state has an unfinished change of its members");
     }
-    if builds > 0 && !record.blueprint.application.is_separate() {
+    let is_one_command = record.blueprint.programs.is_empty()
+        && matches!(&record.blueprint.application, Application::Command(it) if it.builds.len() == 1);
+    // A build that no replica runs has no image, so the operator itself would start it.
+    if builds > usize::from(is_one_command) {
         return Err("the replayed state has a program that no resource can run");
     }
     Ok(())
@@ -153,6 +157,14 @@ mod tests {
         // The blueprint, and the replicas to replace.
         record.change = serde_json::from_value(json!([record.blueprint, []])).unwrap();
         assert!(check_replayed(&record, 0).is_err());
+    }
+
+    #[test]
+    fn a_pod_brings_at_most_one_build() {
+        let application = json!({ "command": ["python3", "app.py"] });
+        let spec = json!({ "application": application, "wish": { "survives": ["machine"] } });
+        let record = Record::new(planned(&[], spec).unwrap());
+        assert_eq!([1, 2].map(|builds| check_replayed(&record, builds).is_ok()), [true, false]);
     }
 
     #[test]

@@ -6,6 +6,9 @@ use smr_app::state::is_differing;
 
 use crate::json;
 
+/// The limit in the host of other languages.
+const COUNTER_MAX: u64 = (1 << 53) - 1;
+
 /// How an application encodes its entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Encoding {
@@ -44,8 +47,8 @@ impl Encoding {
     pub(crate) fn number(self, key: &[u8], value: &[u8]) -> Option<u64> {
         value.try_into().ok().map(u64::from_le_bytes).filter(|number| match self {
             Encoding::Numbers => true,
-            // A counter at 4 has the encoding of a cell with four zero bytes, and is more likely.
-            Encoding::Hosted => *number == 4 && key.is_empty() || without_length(value).is_none(),
+            // A counter at k * 2^32 + 4 looks like a cell of four bytes. Its last is zero, unlike in JSON.
+            Encoding::Hosted => *number <= COUNTER_MAX && key.is_empty() || without_length(value).is_none(),
             Encoding::Plain | Encoding::Rust => false,
         })
     }

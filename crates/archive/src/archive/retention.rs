@@ -11,6 +11,7 @@
 //! until its upload must have ended.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
 
 use smr_crypto::Digest;
 use smr_wire::Timestamp;
@@ -79,17 +80,38 @@ impl Archive {
         self.store.objects.tidy().map(|()| expired)
     }
 
-    /// A base replaces the earlier ones only if its manifest opens and its packs exist.
+    /// A base replaces the earlier ones only if its manifest opens and its packs are sound.
     fn first_kept(&self, bases: &[Base], keep_ms: u64, now: Timestamp) -> Result<usize, Error> {
         let present = BTreeSet::from_iter(self.list(PACKS, Pack::parse)?);
         let old = bases.iter().take_while(|base| now.since(base.made) >= keep_ms).count();
         for at in (1..old).rev() {
             let marks = self.mark([bases[at].name()])?;
-            if !marks.is_partial && marks.packs.is_subset(&present) {
+            if !marks.is_partial
+                && marks.packs.is_subset(&present)
+                && self.can_replace(&marks.packs, &bases[..at])?
+            {
                 return Ok(at);
             }
         }
         Ok(0)
+    }
+
+    /// Reads the packs back, except those that all `earlier` bases need too. Known damage comes first, so a
+    /// repeated refusal costs one pack.
+    fn can_replace(&self, packs: &BTreeSet<Pack>, earlier: &[Base]) -> Result<bool, Error> {
+        let mut own = BTreeSet::<Pack>::new();
+        for base in earlier {
+            own.extend(packs.difference(&self.mark([base.name()])?.packs));
+        }
+        let damaged = || self.damaged.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = damaged().clone();
+        for pack in own.intersection(&known).chain(own.difference(&known)) {
+            if if_sound(self.read(&pack.name(PACKS)))?.is_none() {
+                damaged().insert(*pack);
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn mark(&self, manifests: impl IntoIterator<Item = String>) -> Result<Marks, Error> {

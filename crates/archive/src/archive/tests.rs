@@ -21,7 +21,8 @@ fn store(dir: &TempDir) -> Store {
 /// Without the cost of a passphrase.
 fn archive() -> (TempDir, Archive) {
     let dir = TempDir::new().unwrap();
-    let archive = Archive { store: store(&dir), key: Key::random(), locked: vec![1] };
+    let archive =
+        Archive { store: store(&dir), key: Key::random(), locked: vec![1], damaged: Arc::default() };
     (dir, archive)
 }
 
@@ -138,6 +139,20 @@ fn a_damaged_base_does_not_replace_a_sound_one() {
     let bases = [1, 2].map(|day| write(&archive, &noise(1), ALL, day).0);
     fs::write(dir.path().join(bases[1].name()), "").unwrap();
     assert_eq!(archive.expire(0, at(9).time).unwrap().objects, 0);
+}
+
+#[test]
+fn a_base_with_a_changed_pack_replaces_a_sound_one_only_after_its_repair() {
+    let (dir, archive) = archive();
+    let bases = [1, 2].map(|day| write(&archive, &noise(1), ALL, day).0);
+    let pack = archive.decode::<Manifest>(&bases[1].name()).unwrap().uses().into_keys().next().unwrap();
+    let path = dir.path().join(pack.name(PACKS));
+    let sound = fs::read(&path).unwrap();
+    for (bytes, kept) in [(&sound[1..], 2), (&sound[..], 1)] {
+        fs::write(&path, bytes).unwrap();
+        archive.expire(0, at(9).time).unwrap();
+        assert_eq!(archive.bases().unwrap().len(), kept);
+    }
 }
 
 #[test]

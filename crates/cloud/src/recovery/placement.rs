@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use smr_crypto::PublicKey;
 use smr_node::{Public, clock};
 use smr_plan::{Blueprint, PlaceKind, PlaceName};
-use smr_wire::ReplicaId;
+use smr_wire::{Descriptor, ReplicaId};
 
 use crate::provider::enrolment::first_address;
 use crate::provider::process::no_process;
@@ -106,6 +106,36 @@ pub(crate) fn record(
     record
 }
 
+/// The fields of an untrusted record that name no place, address, process or variable. The caller has to
+/// compare the rest of its blueprint with a description; see [`at_places_of`].
+pub(super) fn unplaced(old: &Record) -> Record {
+    let old = old.clone();
+    let keys_of = |kept: ReplicaRecord| ReplicaRecord {
+        public: kept.public.map(|public| Public { address: String::new(), ..public }),
+        ..ReplicaRecord::new(no_process())
+    };
+    let mut blueprint = old.blueprint;
+    (blueprint.places, blueprint.spread) = (Vec::new(), Vec::new());
+    let replicas = old.replicas.into_iter().take(usize::from(blueprint.replicas)).map(keys_of).collect();
+    Record {
+        replicas,
+        descriptor: old.descriptor.map(|descriptor| Descriptor { endpoints: Vec::new(), ..descriptor }),
+        service: old.service,
+        users: old.users,
+        relay: old.relay,
+        relay_generation: old.relay_generation,
+        fuzzed_cost: old.fuzzed_cost,
+        restart_certificates: old.restart_certificates,
+        left_out: old.left_out,
+        suspected: old.suspected,
+        refreshed: old.refreshed,
+        has_other_checkpoints: old.has_other_checkpoints,
+        has_initial_state: old.has_initial_state,
+        is_supervised: old.is_supervised,
+        ..Record::new(blueprint)
+    }
+}
+
 /// Where a replica will listen, unless that port is taken. On this machine it keeps its `old` port.
 fn address(blueprint: &Blueprint, replica: usize, old: &str) -> String {
     match blueprint.place_of(replica) {
@@ -148,6 +178,19 @@ mod tests {
         };
         (placed.places, placed.spread) = (vec![place], vec![name; placed.replicas.into()]);
         placed
+    }
+
+    #[test]
+    fn an_untrusted_record_keeps_no_host_process_or_variable() {
+        let mut old = Record::new(at("forged", 1));
+        old.replicas =
+            spots(&old.blueprint).iter().map(|spot| ReplicaRecord::new(spot.unfinished())).collect();
+        old.abandoned = inherited(old.agents(), &old.blueprint, PublicKey([7; 32]));
+        old.watcher = Some(old.replicas[0].handle.clone());
+        old.environment.insert("DOCKER_HOST".to_owned(), "forged".to_owned());
+        let kept = unplaced(&old);
+        assert_eq!(kept.replicas.len(), old.replicas.len());
+        assert!(!serde_json::to_string(&kept).unwrap().contains("forged"));
     }
 
     #[test]

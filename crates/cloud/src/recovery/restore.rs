@@ -82,6 +82,12 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     blueprint
 }
 
+/// For a backup whose record may be forged. Its restore contacts none of the old machines, so it neither
+/// finds nor stops a replica there.
+pub fn forget_machines(backup: &mut Backup) {
+    backup.contents.record = placement::unplaced(backup.record());
+}
+
 /// The options with which a service runs the `builds` of its backup. These must outlive the deployment.
 pub fn with_program(
     backup: &Backup,

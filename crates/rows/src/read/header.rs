@@ -20,6 +20,8 @@ pub(super) struct Header {
     separator: u8,
     /// The line of an earlier record that has a value for each column.
     row_above: Option<u64>,
+    /// Whether the options ask for plain rows.
+    is_plain: bool,
 }
 
 impl Header {
@@ -32,6 +34,11 @@ impl Header {
         };
         let known = |names: &Record| names.filled().filter(is_known).count();
         let rank = |names: &Record| (known(names), names.filled().count(), Reverse(names.line));
+        // `--key-column _key` alone only describes an export.
+        let is_plain = options
+            .key_column
+            .as_deref()
+            .is_some_and(|name| name != cell::KEY || options.columns().next().is_some());
         let stated = options.separator.or(announced(text()?)?);
         let (mut best, mut failure) = (None::<Header>, None);
         for &separator in stated.as_ref().map_or(SEPARATORS, std::slice::from_ref) {
@@ -45,7 +52,7 @@ impl Header {
                 let row_above = above.iter().find(|(_, cells)| *cells >= width.max(2)).map(|(line, _)| *line);
                 above.push((names.line, width));
                 if best.as_ref().is_none_or(|best| !best.is_exported() && rank(&names) > rank(&best.names)) {
-                    best = Some(Header { names, separator, row_above });
+                    best = Some(Header { names, separator, row_above, is_plain });
                 }
             }
         }
@@ -64,7 +71,7 @@ impl Header {
     }
 
     pub(super) fn is_exported(&self) -> bool {
-        self.names.cells[0] == cell::KEY
+        !self.is_plain && self.names.cells[0] == cell::KEY
     }
 
     /// Those below it.

@@ -44,7 +44,8 @@ fn read_as(schema: Value, options: &Options, bytes: impl AsRef<[u8]>) -> String 
 }
 
 fn read(bytes: impl AsRef<[u8]>) -> String {
-    read_as(patient(), &by_id(), bytes)
+    let options = if bytes.as_ref().starts_with(b"_key") { Options::default() } else { by_id() };
+    read_as(patient(), &options, bytes)
 }
 
 /// Reads a column with these cells.
@@ -154,6 +155,12 @@ fn an_export_gives_the_rows_of_one_table_with_all_their_digits() {
 {"timer":"t","due":1}
 {"table":"t","key_base64":"Yg==","value_base64":"eA=="}"#;
     assert_eq!(read_as(patient(), &Options::default(), lines), "a {\"n\":0.12345678901234567890123}\nb x");
+}
+
+#[test]
+fn a_named_key_column_counts_also_beside_that_of_an_export() {
+    let found = read_as(Value::Null, &by_id(), "_key,id\na,b\n");
+    assert!(found.starts_with("b {"), "{found}");
 }
 
 #[test]

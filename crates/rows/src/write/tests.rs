@@ -40,11 +40,13 @@ fn json_lines_name_the_kind_and_keep_digits_and_bytes() {
         ("\0index[]", 1, hosted(&[(b"hidden", b"1")])),
         ("c", 1, hosted(&[(b"", b"1234")])),
         ("n", 1, Rows::from([(vec![], encode(&4_u64))])),
+        ("o", 1, Rows::from([(vec![], encode(&4_294_967_300_u64))])),
         ("t", 4, hosted(&[(b"", b"[1e400,0.10]"), (b"\xff", b"1},{")])),
     ];
     let expected = [
         r#"{"cell":"c","value":1234}"#,
         r#"{"counter":"n","value":4}"#,
+        r#"{"counter":"o","value":4294967300}"#,
         r#"{"table":"t","key":"","value":[1e400,0.10]}"#,
         r#"{"table":"t","key_base64":"/w==","value_base64":"MX0sew=="}"#,
     ];

@@ -66,6 +66,7 @@ impl Agent {
         private_dir(&self.dir).map_err(Trouble::new)?;
         let log = self.dir.join(LOG_FILE);
         let mut command = Command::new(std::env::current_exe().map_err(Trouble::new)?);
+        smr_os::credentials::withhold(&mut command);
         command.arg("agent").arg("--dir").arg(&self.dir);
         command.args(["--port", &self.port.to_string()]);
         command.args(["--administrator", &self.administrator.to_string()]);

@@ -28,6 +28,7 @@ const CONNECTIONS: usize = 5;
 pub(super) async fn measure(dir: &Path, durability: Durability) -> Result<String, ProviderError> {
     private_dir(dir)?;
     let mut command = Command::from(program::command(&program::this()));
+    smr_os::credentials::withhold(command.as_std_mut());
     command.arg("measure").arg(dir).args((durability == Durability::Memory).then_some("--in-memory"));
     // The ports of the agent are not for these replicas.
     command.env(smr_node::monitoring::VARIABLE, smr_node::monitoring::MonitoringAddress::Off.to_string());

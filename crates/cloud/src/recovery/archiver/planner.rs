@@ -46,6 +46,8 @@ pub(super) struct Planner {
     catalog: Option<Catalog>,
     /// The current programs that this archiver has stored. An earlier copy may be about to expire.
     programs: BTreeSet<Digest>,
+    /// The programs of the last facts. No head counts as archived while one of them is not stored.
+    needed: Option<BTreeSet<Digest>>,
     /// The last consecutive pieces. They may precede the base that makes them useful.
     logged: Option<Span>,
     /// The last slot of the service at several times, beyond the end of the archive.
@@ -76,7 +78,18 @@ impl Planner {
         let mut backlog = Backlog::default();
         backlog.take(Reading::Skip(notes.end().unwrap_or_default()));
         let (catalog, programs, logged, heads, attempts) = Default::default();
-        Planner { policy, notes, backlog, is_open: false, catalog, programs, logged, heads, attempts }
+        Planner {
+            policy,
+            notes,
+            backlog,
+            is_open: false,
+            catalog,
+            programs,
+            needed: None,
+            logged,
+            heads,
+            attempts,
+        }
     }
 
     /// Notes that no command beyond `head` was acknowledged before `at`.
@@ -94,6 +107,7 @@ impl Planner {
 
     /// The jobs to start. Each must be followed by [`Planner::finish`].
     pub(super) fn plan(&mut self, facts: &Facts, now: Timestamp) -> Vec<(Kind, Job)> {
+        self.needed = Some(facts.programs.clone());
         self.programs.retain(|program| facts.programs.contains(program));
         if self.programs == facts.programs {
             // The program that failed may be that of a cancelled release.
@@ -262,6 +276,9 @@ impl Planner {
             spans.iter_mut().filter(is_continued).for_each(|it| (it.last_slot, it.to) = (to.slot, to.time));
         }
         spans.dedup_by(|later, earlier| later.last_slot <= earlier.last_slot);
+        if self.needed.as_ref().is_none_or(|needed| !needed.is_subset(&self.programs)) {
+            return;
+        }
         while let Some(&(at, head)) = self.heads.front()
             && Some(head) <= self.notes.end()
         {

@@ -78,7 +78,7 @@ impl Session<'_> {
         Session {
             context,
             planner: Planner::new(policy.clone(), notes),
-            facts: Facts::default(),
+            facts: Facts { programs: programs(service, &record).into_keys().collect(), ..Facts::default() },
             replicas: Replicas::default(),
             jobs: Jobs::new(context.clone(), record.clone()),
             running: BTreeMap::new(),

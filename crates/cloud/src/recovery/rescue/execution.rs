@@ -191,6 +191,7 @@ async fn run(
     dispute: Option<String>,
 ) -> Result<(), String> {
     let mut command = Command::new(program);
+    smr_os::credentials::withhold(command.as_std_mut());
     command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
     // The program may print for each command of the log.
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);

@@ -50,6 +50,7 @@ fn addresses(record: &Record, new: &[Place]) -> BTreeSet<String> {
     let known = record.replicas.iter().filter_map(|kept| Some(&kept.public.as_ref()?.address));
     let places = record.blueprint.places.iter().chain(new).filter(|place| place.kind != PlaceKind::Here);
     known
+        .filter(|address| !address.is_empty())
         .flat_map(|address| [address.clone(), here(address)])
         .chain(places.flat_map(first_addresses))
         .collect()

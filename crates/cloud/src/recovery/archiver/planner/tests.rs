@@ -130,6 +130,18 @@ fn a_base_follows_the_period_a_long_log_and_a_release_whose_program_comes_first(
 }
 
 #[test]
+fn the_log_counts_only_with_its_program() {
+    let mut case = Case { held: Some(Kind::Program), ..Case::new() };
+    case.facts.programs = [Digest([2; 32])].into();
+    assert_eq!(case.after(0), "program");
+    case.decide(1, 2);
+    assert_eq!(case.after(PROGRAM_WAIT_MS), "log 1-2");
+    assert_eq!(case.planner.notes.complete_at, None);
+    case.release();
+    assert_eq!(case.planner.notes.complete_at, Some(NOON));
+}
+
+#[test]
 fn a_slow_retention_delays_neither_a_program_nor_the_base_after_a_gap() {
     for (slow, uploads) in [(Kind::Expire, "log 6-7, program, base"), (Kind::Survey, "log 6-7, program")] {
         let mut case = Case { held: Some(slow), ..Case::new() };
