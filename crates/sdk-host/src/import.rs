@@ -132,7 +132,7 @@ fn stored(mut row: Row, again: Option<Entry>) -> Result<Row, Problem> {
 }
 
 fn completed(given: Vec<u8>, again: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
-    if json::canonical(again, JsonNumbers::Exact)? == given {
+    if again == given || json::canonical(again, JsonNumbers::Exact)? == given {
         return Ok(given);
     }
     let mut again = Json::parse(again)?;

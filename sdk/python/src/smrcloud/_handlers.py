@@ -83,8 +83,12 @@ class Handlers:
             for entry in sample.entries:
                 codec.decode(entry.value)
             return _reply(None)
-        entries = [pb.Entry(value=codec.encode_again(entry.value)) for entry in sample.entries]
-        return pb.Step(converted=pb.Converted(entries=entries))
+        # A list of messages would be copied twice.
+        step = pb.Step(converted=pb.Converted())
+        add = step.converted.entries.add
+        for entry in sample.entries:
+            add().value = codec.encode_again(entry.value)
+        return step
 
     def _check_words(self, words: Sequence[object]) -> None:
         if has_objects(words):

@@ -47,7 +47,8 @@ class StoredType:
             except ValueError:
                 pass
         text = data.decode()
-        value = self._read(text)
+        value = self._type.read_exactly(text)
+        self._check_dates(value, text)
         if self._keeps_fields and may_have_unknown(self._type.shape, from_json(data)):
             # A value that its type cannot write is still readable.
             with suppress(Exception), branch(b"check"):
@@ -56,19 +57,22 @@ class StoredType:
         return value
 
     def _encode_again(self, data: bytes) -> bytes:
-        value, direct = self._read(data.decode()), self._type.direct
+        text, direct = data.decode(), self._type.direct
+        value = self._type.read_exactly(text)
+        written = direct.write(value) if direct else None
+        if written == text:
+            return data
+        self._check_dates(value, text)
         try:
-            return ((direct and direct.write(value)) or write_exactly(self._type.stored_form(value))).encode()
+            return (written or write_exactly(self._type.stored_form(value))).encode()
         except Exception:
             # A command can read the value, and loses no field, since it cannot write it.
             return data
 
-    def _read(self, text: str) -> Any:
-        value = self._type.read_exactly(text)
+    def _check_dates(self, value: object, text: str) -> None:
         for path in self._type.digit_dates(value, text):
             subject = Change(REASON, path).subject(self._type.place)
             self._rules.refuse_or_warn(subject, ValueError(f"{subject}: {REASON}"))
-        return value
 
     def _add(self, unknown: list[Addition], written: object, expected: object) -> None:
         """Leaves out a field that would undo the write, such as a former name that a validator reads."""
