@@ -79,7 +79,8 @@ impl Input {
         } else {
             let header = Header::find(&text, &schema, options)?;
             if header.is_exported() && to.table.is_none() {
-                return Err(Error::new("it is the export of a table", "import it with --table"));
+                let help = "for --via, export it as JSON Lines or with --plain; or import it with --table";
+                return Err(Error::new("it is the export of a table for spreadsheets", help));
             } else if header.is_exported() {
                 options.refuse_columns()?;
                 exported::read(header.records(text()?)?, &header, &mut rows)?;

@@ -49,7 +49,8 @@ impl ArchiveAccess {
             region: self.region.clone().or(described.region),
             credentials_file: anchored(self.credentials_file.as_deref())?.or(described.credentials_file),
         };
-        let store = only_archive(&folder.map_or(location, Location::from), &access)?;
+        let service = is_service(what).then_some(what);
+        let store = only_archive(&folder.map_or(location, Location::from), &access, service)?;
         let passphrase_file = passphrase_file.or(described_file.as_deref());
         let passphrase = Passphrase::Known.read(passphrase_file)?;
         let archive = Archive::open(store, &passphrase).map_err(Trouble::new)?;
@@ -87,13 +88,15 @@ fn of_service(name: &str) -> Result<(Location, Access, Option<PathBuf>), Trouble
     Ok((target.location, target.access, Some(target.passphrase_file)))
 }
 
-fn only_archive(location: &Location, access: &Access) -> Result<Store, Trouble> {
+fn only_archive(location: &Location, access: &Access, service: Option<&str>) -> Result<Store, Trouble> {
     let open = |location| Store::open(location, access).map_err(Trouble::new);
     let found = open(location)?.archives().map_err(Trouble::new)?;
     match &found[..] {
         [only] => open(only),
-        [] => Err(Trouble::new(format!("there is no archive at {location}"))
-            .help("name the `to` of [backups] in the description, or the file of a backup")),
+        [] => Err(Trouble::new(format!("there is no archive at {location}")).help(match service {
+            Some(name) => format!("its first upload may be pending; `smrcloud status {name}` shows why"),
+            None => "name the `to` of [backups] in the description, or the file of a backup".to_owned(),
+        })),
         several => {
             let names = Vec::from_iter(several.iter().map(ToString::to_string)).join(", ");
             Err(Trouble::new(format!("{location} has the archives of several services"))

@@ -8,7 +8,7 @@ use smr_text::words::counted;
 
 use super::checked::{Collector, Entry, Object};
 use super::exported::{DIFFERS, bytes};
-use super::options::{Error, Options};
+use super::options::{Error, Kind, Options};
 use super::schema::Schema;
 use super::text::Text;
 use crate::json;
@@ -55,6 +55,7 @@ pub(super) fn read(
     } else {
         rows.expect_json()?;
     }
+    let (is_unpacked, mut source) = (rows.table().is_none() && !takes_whole_lines(schema, options), None);
     while let Some((number, line)) = text.line()? {
         // Joined files have further byte-order marks.
         let line = line.trim_start_matches('\u{feff}').trim();
@@ -63,6 +64,13 @@ pub(super) fn read(
         }
         match (Fields::of(line), exported) {
             (Err(why), _) => rows.add(number, Err(why))?,
+            (Ok(fields), None) if is_unpacked && fields.is_exported_row() => {
+                let table = fields.get("table").unwrap_or_default();
+                if source.get_or_insert_with(|| table.to_owned()).as_str() != table {
+                    return Err(Error::new("it has rows of several tables", "export only one, with --table"));
+                }
+                rows.add(number, fields.arguments(schema, options))?;
+            }
             (Ok(fields), None) => rows.add(number, fields.plain(schema, options))?,
             (Ok(fields), Some(table)) => match fields.exported(table).transpose() {
                 Some(entry) => rows.add(number, entry.map_err(String::from))?,
@@ -73,6 +81,12 @@ pub(super) fn read(
     rows.notes
         .extend((others > 0).then(|| format!("left out: {} of other collections", counted(others, "line"))));
     Ok(if exported.is_some() { Form::Given } else { Form::Completed })
+}
+
+/// Whether a line that looks like an exported row may be the arguments of the verb as it is.
+fn takes_whole_lines(schema: &Schema, options: &Options) -> bool {
+    let takes = |name: &str| options.field_of(name).is_none_or(|name| schema.field(name).is_some());
+    schema.is_open || (takes("table") && takes("value"))
 }
 
 /// The names of an object in their order, each with its value as JSON.
@@ -118,6 +132,40 @@ impl<'a> Fields<'a> {
             _ => return Err(self.get("differs").map_or(NO_EXPORT, |_| DIFFERS)),
         };
         Ok(Some(Entry { key, value }))
+    }
+
+    fn is_exported_row(&self) -> bool {
+        self.0.len() == 3
+            && self.get("table").is_some()
+            && self.0.iter().all(|(name, _)| name == "table" || PARTS.contains(&&**name))
+    }
+
+    /// Of a verb, from an exported row.
+    fn arguments(&self, schema: &Schema, options: &Options) -> Result<Entry, String> {
+        let (Some(mut key), Some(value)) = (self.get("key"), self.get("value")) else {
+            return Err(self
+                .get("differs")
+                .map_or("it has bytes, which only --table takes", |_| DIFFERS)
+                .into());
+        };
+        let [for_key, for_value] = ["key", "value"].map(|name| schema.field(options.field_of(name)?));
+        let digits = key.trim_matches('"');
+        if for_key.is_some_and(|it| matches!(it.kind, Some(Kind::Integer | Kind::Number)))
+            && digits.parse::<i128>().is_ok_and(|number| number.to_string() == digits)
+        {
+            key = digits;
+        }
+        let is_whole = for_value.is_some_and(|it| matches!(it.kind, None | Some(Kind::Json)))
+            && schema.fields.len() == 1 + usize::from(for_key.is_some());
+        let mut fields = if is_whole || !value.starts_with('{') {
+            Fields(vec![(Cow::Borrowed("value"), value)])
+        } else {
+            Fields::of(value)?
+        };
+        if fields.get("key") != Some(key) {
+            fields.0.push((Cow::Borrowed("key"), key));
+        }
+        fields.plain(schema, options)
     }
 
     fn plain(&self, schema: &Schema, options: &Options) -> Result<Entry, String> {

@@ -25,9 +25,13 @@ fn by_id() -> Options {
 
 /// The keys and values, or else the problems or the error.
 fn read_as(schema: Value, options: &Options, bytes: impl AsRef<[u8]>) -> String {
+    read_into(Some("t".into()), schema, options, bytes)
+}
+
+fn read_into(table: Option<String>, schema: Value, options: &Options, bytes: impl AsRef<[u8]>) -> String {
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(bytes.as_ref()).unwrap();
-    let to = Destination { table: Some("t".into()), is_json: true, schema, row_bytes_max: 1000 };
+    let to = Destination { table, is_json: true, schema, row_bytes_max: 1000 };
     let show = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match Input(file).check(&to, options, &|_| {}) {
         Ok(mut checked) if checked.bad == 0 => {
@@ -184,4 +188,20 @@ proptest! {
             prop_assert!(found.strip_prefix("k ").is_none_or(crate::json::is_valid), "{}", found);
         }
     }
+}
+
+#[test]
+fn a_verb_takes_the_exported_rows_of_one_table() {
+    let options = Options { rename: vec![("key".into(), "id".into())], ..Options::default() };
+    let via = |fields: Value, text: &str| read_into(None, json!({"properties": fields}), &options, text);
+    let row = r#"{"table":"t","key":"7","value":{"table":1.50}}"#;
+    for (fields, expected) in [
+        (json!({"id": {}, "table": {}}), r#"{"id":"7","table":1.50}"#),
+        (json!({"id": {"type": "integer"}, "value": {}}), r#"{"id":7,"value":{"table":1.50}}"#),
+        (json!({"id": {}, "table": {}, "value": {}}), r#"{"id":"7","table":"t","value":{"table":1.50}}"#),
+    ] {
+        assert_eq!(via(fields, row).trim(), expected);
+    }
+    let mixed = format!("{row}\n{}", row.replace("\"t\"", "\"u\""));
+    assert!(via(json!({"id": {}, "table": {}}), &mixed).contains("several tables"));
 }

@@ -60,7 +60,11 @@ impl Listing {
         output.note(&match first {
             None => "No archived command fits. `--since` reaches further back.".to_owned(),
             Some(slot) => {
-                format!("`restore --until {}` returns to just before the first of these.", slot.minus(1))
+                let before = slot.minus(1);
+                match archive.timeline().map_err(Trouble::new)?.route(Until::Slot(before)) {
+                    Ok(_) => format!("`restore --until {before}` returns to just before the first of these."),
+                    Err(why) => format!("The state before the first of these cannot be restored: {why}."),
+                }
             }
         });
         Ok(ExitCode::SUCCESS)

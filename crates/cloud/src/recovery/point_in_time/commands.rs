@@ -127,6 +127,7 @@ impl Reader<'_> {
 fn verb(command: &[u8]) -> String {
     match import::Request::of(command) {
         Some((head, request)) => format!("(import) {}", request.table().unwrap_or(&verb_of(head))),
+        None if verb_of(command).is_empty() => "(no verb)".to_owned(),
         None => verb_of(command).into_owned(),
     }
 }
@@ -135,8 +136,42 @@ fn has_begun(since: Until, point: Point) -> bool {
     !since.includes(point) || since == Until::Slot(point.slot) || since == Until::Time(point.time)
 }
 
+/// A quoted word may hold JSON, so there are up to two layers of escapes.
 fn contains(command: &[u8], part: &str) -> bool {
-    part.is_empty() || command.windows(part.len()).any(|window| window.eq_ignore_ascii_case(part.as_bytes()))
+    let is_in = |text: &[u8]| text.windows(part.len()).any(|it| it.eq_ignore_ascii_case(part.as_bytes()));
+    if part.is_empty() || is_in(command) {
+        return true;
+    }
+    let once = unescaped(command);
+    is_in(&once) || is_in(&unescaped(&once))
+}
+
+/// Resolves the escapes of quoted words and of JSON. All other bytes stay.
+fn unescaped(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    while let Some(first) = text.first() {
+        if let Some((bytes, length)) = leading_escape(text) {
+            plain.extend(bytes);
+            text = &text[length..];
+        } else {
+            plain.push(*first);
+            text = &text[1..];
+        }
+    }
+    plain
+}
+
+/// Its meaning and its length.
+fn leading_escape(text: &[u8]) -> Option<(Vec<u8>, usize)> {
+    if text.strip_prefix(b"\\")?.starts_with(b"x") {
+        let digits = str::from_utf8(text.get(2..4)?).ok()?;
+        return Some((vec![u8::from_str_radix(digits, 16).ok()?], 4));
+    }
+    // A letter, a unit of UTF-16, or a surrogate pair.
+    [2_usize, 6, 12].into_iter().find_map(|length| {
+        let json = format!("\"{}\"", str::from_utf8(text.get(..length)?).ok()?);
+        Some((serde_json::from_str::<String>(&json).ok()?.into_bytes(), length))
+    })
 }
 
 /// Each with its caller.
@@ -169,4 +204,28 @@ fn name_of(client: ClientId, clients: Option<&Clients>) -> String {
     let Some(Clients::Named(clients)) = clients else { return client.to_string() };
     let named = clients.iter().find(|(_, named)| named.key == client.0);
     named.map_or_else(|| client.to_string(), |(name, _)| name.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_found_however_it_is_escaped() {
+        for (command, part) in [
+            (r#"clear "\xc3\x96st9""#, "Öst9"),
+            (r#"clear {"ward":"\u00d6st9"}"#, "ÖST9"),
+            (r#"clear "[\"\\u00d6st9\"]""#, "Öst9"),
+            (r#"note "\ud83d\ude00 \"a b\"""#, "\u{1f600} \"a b\""),
+            (r"open C:\new \x \u1 \", r"C:\new"),
+        ] {
+            assert!(contains(command.as_bytes(), part), "{command}");
+            assert!(!contains(command.as_bytes(), "Äst9"), "{command}");
+        }
+    }
+
+    #[test]
+    fn no_listed_verb_is_empty() {
+        assert_eq!([verb(b""), verb(b"\xff\x01"), verb(b"clear a")], ["(no verb)", "(no verb)", "clear"]);
+    }
 }
