@@ -245,7 +245,7 @@ mod tests {
                 local.push(verb.get_name());
             }
         }
-        assert_eq!(local, ["drain", "administrator", "service", "supervise", "zone"]);
+        assert_eq!(local, ["drain", "administrator", "archive", "service", "supervise", "zone"]);
     }
 
     #[test]
