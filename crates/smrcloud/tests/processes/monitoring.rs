@@ -122,7 +122,13 @@ async fn prometheus_finds_all_endpoints_and_raises_an_alert_for_a_killed_replica
     until("all rules hold", || !rules().is_empty() && rules().iter().all(|rule| rule["health"] == "ok"))
         .await;
 
-    for query in dashboard_queries() {
+    // A service has a schedule or an archive, so the queries about the archive come last.
+    let mut queries = dashboard_queries();
+    queries.sort_by_key(|query| query.contains("_archive_"));
+    for query in queries {
+        if query.contains("_archive_") {
+            archive_instead(&deployed);
+        }
         // A correct replica sends nothing that is refused.
         let needs_data = !query.contains("smrcloud_peer_refused_total");
         until(&query, || {
@@ -159,6 +165,17 @@ fn a_critical_alert_fires_for_each_way_in_which_a_service_stops_answering() {
     let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/alerts.yml");
     let output = Command::new("promtool").args(["test", "rules", cases]).output().expect("it is installed");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
+
+fn archive_instead(deployed: &Deployed) {
+    let file = deployed.description();
+    let passphrase = Path::new(&file).with_file_name("passphrase");
+    smr_os::files::write_new_secret(&passphrase, b"the passphrase of the archive\n").expect("a folder");
+    let archived = fs::read_to_string(&file)
+        .expect("a file")
+        .replace("keep = 1\nfolder =", "passphrase_file = \"passphrase\"\nto =");
+    fs::write(&file, archived).expect("a file");
+    assert!(deployed.run(&["apply", &file]).status.success());
 }
 
 /// The configuration of the manual, with its variables still in it.
