@@ -119,7 +119,8 @@ impl Purging {
 impl SystemState {
     /// Notes that the admitted slot may change the application's state, or end a call.
     pub(crate) fn note_change(&mut self) {
-        if self.version >= Version::V0_4_0 {
+        // Skipped slots at the beginning of a log have no time yet, so their purge would be due at once.
+        if self.version >= Version::V0_4_0 && self.time > Timestamp(0) {
             self.purging.last_change = self.steady_time();
             self.purging.first_change.get_or_insert(self.purging.last_change);
         }
