@@ -5,6 +5,8 @@ timings=$(mktemp)
 failures=$(mktemp)
 # The last lines of each step that has failed beside another one.
 endings=$(mktemp)
+# Set while steps run. After a signal, the exit status alone can look like success.
+is_running=
 
 # check_names "KNOWN..." NAME...: exits unless each name is known.
 check_names() {
@@ -41,6 +43,7 @@ step() {
 # run_steps NAME...: calls the function step_NAME for each, also after one has failed. `verdict` must follow.
 run_steps() {
     local name
+    is_running=1
     for name; do
         set +e
         (step "$name" "step_$name")
@@ -48,6 +51,7 @@ run_steps() {
         set -e
         [ "$code" = 0 ] || echo "$name" >>"$failures"
     done
+    is_running=
 }
 
 # Exits if a step has failed.
@@ -60,6 +64,7 @@ give_way() { renice --priority 19 --pid "$BASHPID" >/dev/null; }
 # shellcheck disable=SC2086 # The arguments are lists.
 beside() {
     local list logs=() jobs=() job failed=0
+    is_running=1
     for list; do
         logs+=("$(mktemp)")
         run_steps $list >>"${logs[-1]}" 2>&1 &
@@ -71,17 +76,20 @@ beside() {
     done
     grep --text --no-filename --before-context 40 ' of processor .*: FAILED$' "${logs[@]}" >>"$endings" || true
     rm "${logs[@]}"
+    is_running=
     return "$failed"
 }
 
 summary() {
-    local code=$?
+    local code=$? result=passed
+    [ "$code" = 0 ] || result=FAILED
+    [ -z "$is_running" ] || result=INTERRUPTED
     if [ -s "$endings" ]; then
         printf '\n== the end of each failed step\n'
         cat "$endings"
     fi
     if [ -s "$timings" ]; then
-        printf '\n== %s\n' "$([ $code = 0 ] && echo passed || echo FAILED)"
+        printf '\n== %s\n' "$result"
         cat "$timings"
         printf '%6d s in all\n' "$SECONDS"
     fi
