@@ -125,8 +125,8 @@ fn a_service_grows_replaces_members_and_shrinks_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/run runs it"]
-fn members_change_although_machines_crash_and_links_break() {
+#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+fn drill_members_change_although_machines_crash_and_links_break() {
     for seed in 0..4 {
         changes(PBFT, true, Days::Bad, seed, GROUPS);
     }
@@ -204,8 +204,8 @@ fn a_service_changes_to_trusted_cores_and_back_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/run runs it"]
-fn a_service_changes_to_trusted_cores_and_back_although_machines_crash() {
+#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+fn drill_a_service_changes_to_trusted_cores_and_back_although_machines_crash() {
     for seed in 0..4 {
         changes(PBFT, true, Days::Bad, seed, MODELS);
     }
@@ -226,8 +226,8 @@ fn another_protocol_of_the_same_model_takes_over_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/run runs it"]
-fn a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
+#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+fn drill_a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
     for (changes, seeds) in
         [(Changes::in_memory(), 1..=2), (Changes::on_disk(), 3..=5), (Changes::on_disk().atomic(), 6..=6)]
     {

@@ -19,8 +19,8 @@ fn run(twins: &Twins, count: usize) -> Summary {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/run runs it"]
-fn two_machines_with_the_keys_of_one_replica_violate_no_invariant() {
+#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+fn drill_two_machines_with_the_keys_of_one_replica_violate_no_invariant() {
     for rounds in [2, 3] {
         let all = run(&Twins::new(rounds), 2_500);
         assert!(all.commands > 2_500, "{rounds} rounds: only {} commands were executed", all.commands);

@@ -15,7 +15,7 @@ fn an_ignored_test_says_why_and_names_the_script_that_runs_it() {
         let name = function.and_then(|rest| rest.split('(').next()).expect("a function follows");
         let ending = match name {
             _ if name.ends_with("_entry_point") => "\"]",
-            _ if name.contains("extended_") => "; .ci/full runs it\"]",
+            _ if name.contains("extended_") || name.starts_with("drill_") => "; .ci/full runs it\"]",
             _ => "; .ci/run runs it\"]",
         };
         assert!(
@@ -26,6 +26,18 @@ fn an_ignored_test_says_why_and_names_the_script_that_runs_it() {
         ignored += 1;
     }
     assert!(ignored > 30, "only {ignored} tests were found: the check looks in the wrong place");
+}
+
+/// The name alone excludes a drill from `.ci/run`, so a test of the first tier must not have it.
+#[test]
+fn every_drill_is_an_ignored_test() {
+    let lines = lines(".rs");
+    let is_drill = |text: &str| text.trim().trim_start_matches("async ").starts_with("fn drill_");
+    let drills = Vec::from_iter(lines.windows(2).filter(|two| is_drill(&two[1].text)));
+    assert!(!drills.is_empty(), "the check looks in the wrong place");
+    for two in drills {
+        assert!(two[0].text.trim().starts_with("#[ignore"), "{}: {}", two[1].file.display(), two[1].text);
+    }
 }
 
 /// With `autotests = false`, Cargo does not look for files in `tests/`.

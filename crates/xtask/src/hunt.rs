@@ -206,10 +206,10 @@ fn on_all_cores<T: Sync, R: Send>(work: &[T], act: impl Fn(&T) -> R + Sync) -> V
 mod tests {
     use super::*;
 
-    /// `.ci/run` calls this test in place of the command, because it is built with the others.
+    /// `.ci/full` calls this test in place of the command, because it is built with the others.
     #[test]
-    #[ignore = "takes minutes; .ci/run runs it"]
-    fn every_known_bug_is_found() {
+    #[ignore = "takes minutes; .ci/full runs it"]
+    fn drill_every_known_bug_is_found() {
         assert_found(|ground| !matches!(ground, Ground::Drill(_)));
     }
 

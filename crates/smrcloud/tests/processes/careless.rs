@@ -104,8 +104,8 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/run runs it"]
-async fn mistakes_of_a_program_cost_only_the_commands_that_make_them() {
+#[ignore = "starts real replicas; .ci/full runs it"]
+async fn drill_mistakes_of_a_program_cost_only_the_commands_that_make_them() {
     make_mistakes(PBFT.on_disk(), CONFIRMED, 2).await;
 }
 
@@ -116,8 +116,8 @@ async fn a_group_that_only_crashes_undoes_mistakes_as_well() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/run runs it"]
-async fn without_confirm_the_log_settles_mistakes_afterwards() {
+#[ignore = "starts real replicas; .ci/full runs it"]
+async fn drill_without_confirm_the_log_settles_mistakes_afterwards() {
     make_mistakes(PBFT.on_disk(), UNCONFIRMED, 2).await;
 }
 
@@ -144,8 +144,8 @@ async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/run runs it"]
-async fn different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
+#[ignore = "starts real replicas; .ci/full runs it"]
+async fn drill_different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
     let deployed = Deployed::up_example_with(PAXOS.on_disk(), "careless", UNCONFIRMED);
     let succeeds = |words: &[&str]| {
         let output = deployed.run(words);

@@ -176,8 +176,8 @@ pub(crate) fn docker(engine: &Dockerd, arguments: &[&str]) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs root and Docker; .ci/run runs it"]
-async fn a_service_over_three_engines_loses_no_write_and_returns_to_full_strength() {
+#[ignore = "needs root and Docker; .ci/full runs it"]
+async fn drill_a_service_over_three_engines_loses_no_write_and_returns_to_full_strength() {
     let network = Network::new();
     let hosts = ["berlin", "oslo", "rome"].map(|name| network.host(name));
     let mut engines: Vec<Dockerd> = hosts.iter().map(|host| host.engine(&[])).collect();

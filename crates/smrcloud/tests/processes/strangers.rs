@@ -72,8 +72,8 @@ async fn a_listed_client_is_served_while_another_holds_half_requests_and_opens_s
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/run runs it"]
-async fn status_answers_while_hundreds_of_connections_say_nothing() {
+#[ignore = "starts real replicas; .ci/full runs it"]
+async fn drill_status_answers_while_hundreds_of_connections_say_nothing() {
     raise_open_files();
     let deployed = Deployed::up(PAXOS);
     let descriptor = deployed.descriptor();

@@ -116,8 +116,8 @@ async fn a_script_that_fails_at_a_waiting_command_is_not_released() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/run runs it"]
-async fn a_service_is_restored_and_rescued_without_its_script() {
+#[ignore = "needs Python; .ci/full runs it"]
+async fn drill_a_service_is_restored_and_rescued_without_its_script() {
     let declared = |atomic| {
         let script =
             clinic_with("Application(\"clinic\"", &format!("Application(\"clinic\", atomic = {atomic}"));
