@@ -138,7 +138,9 @@ fn has_begun(since: Until, point: Point) -> bool {
 
 /// A quoted word may hold JSON, so there are up to two layers of escapes.
 fn contains(command: &[u8], part: &str) -> bool {
-    let is_in = |text: &[u8]| text.windows(part.len()).any(|it| it.eq_ignore_ascii_case(part.as_bytes()));
+    // Unlike lower case, upper case has one form of "ß" and "ss", and one of the Greek sigma.
+    let part = part.to_uppercase();
+    let is_in = |text: &[u8]| String::from_utf8_lossy(text).to_uppercase().contains(&part);
     if part.is_empty() || is_in(command) {
         return true;
     }
@@ -222,6 +224,16 @@ mod tests {
             assert!(contains(command.as_bytes(), part), "{command}");
             assert!(!contains(command.as_bytes(), "Äst9"), "{command}");
         }
+    }
+
+    #[test]
+    fn letter_case_does_not_matter_in_any_script() {
+        for (name, part) in
+            [("Müller", "MÜLLER"), (r"\u00d6st", "öst"), ("Weiß", "WEISS"), ("ΝΊΚΟΣ", "νίκος")]
+        {
+            assert!(contains(&[b"admit \xff", name.as_bytes()].concat(), part), "{name}");
+        }
+        assert!(!contains("admit Müller".as_bytes(), "muller"));
     }
 
     #[test]
