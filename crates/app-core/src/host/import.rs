@@ -93,7 +93,7 @@ struct Position {
 impl<A: Application> Task<'_, A> {
     async fn answer(&self, request: Request) -> Result<Answer, Refusal> {
         Ok(match request {
-            Request::List => Answer::Imports(self.lock([]).await.all_open()),
+            Request::List => Answer::Imports(self.lock([]).await.list()),
             Request::Cancel(target) => Answer::Imports(Vec::from_iter(self.lock([]).await.cancel(&target))),
             Request::Describe(table) => {
                 self.imports.spans_of(&table)?;

@@ -62,7 +62,20 @@ impl Imports<'_> {
         transaction.lock(&untyped(PREFIX, 1).expect("one stripe is allowed"), &[[]]).await;
     }
 
-    pub(crate) fn all_open(&self) -> Vec<Progress> {
+    /// The open imports, each with the position at which it would continue.
+    pub(crate) fn list(&self) -> Vec<Progress> {
+        let continued = |open: Progress| {
+            let is_outdated = open.id.target.table().is_some() && self.current(&open.id).is_err();
+            if is_outdated && !open.is_complete {
+                Progress { position: 0, problems: 0, ..open }
+            } else {
+                open
+            }
+        };
+        self.all_open().into_iter().map(continued).collect()
+    }
+
+    fn all_open(&self) -> Vec<Progress> {
         let all = self.tree(PREFIX);
         all.from(Bound::Unbounded).take_while(|(key, _)| key.starts_with(&[OPEN])).filter_map(value).collect()
     }
@@ -75,13 +88,16 @@ impl Imports<'_> {
         let table = id.target.table().map(|name| self.table(name)).transpose()?;
         let program = table.map(|table| self.program(table)).unwrap_or_default();
         let may_fill = table.is_some_and(|table| replaces || !has_entries(&table.unordered()));
+        let is_occupied = table.is_some() && !may_fill;
         // Another input takes the place of an import that has nothing to lose.
         let is_needed = |open: &Progress| open.position > 0 && !(table.is_some() && open.is_complete);
         match self.get(&open_key(&id.target)).filter(|open| open.id == *id || is_needed(open)) {
             Some(open) if (&open.id, open.rows) != (id, rows) => {
                 return Err(Refusal::OtherInput { position: open.position, rows: open.rows });
             }
-            Some(open) if open.is_complete || open.program == program => return Ok(open),
+            Some(open) if open.is_complete => return Ok(open),
+            Some(_) if is_occupied => return Err(Refusal::NotEmpty),
+            Some(open) if open.program == program => return Ok(open),
             // The current program has not decoded its rows.
             Some(_) => {}
             None => match self.closed(id) {
@@ -90,7 +106,7 @@ impl Imports<'_> {
                 _ => {}
             },
         }
-        if table.is_some() && !may_fill {
+        if is_occupied {
             return Err(Refusal::NotEmpty);
         }
         self.cancel(&id.target);

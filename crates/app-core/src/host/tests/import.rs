@@ -91,7 +91,15 @@ impl Service {
     }
 
     fn ask(&mut self, id: Id, step: Step) -> Answer {
-        let request = Request::Step(id, step);
+        self.send(&Request::Step(id, step))
+    }
+
+    fn listed_positions(&mut self) -> Vec<u64> {
+        let Answer::Imports(open) = self.send(&Request::List) else { panic!("no list") };
+        open.iter().map(|it| it.position).collect()
+    }
+
+    fn send(&mut self, request: &Request) -> Answer {
         let caller = if request.needs_grant() { GRANTED } else { CLIENT };
         let command = request.after(&[HEAD, &[self.release]].concat());
         Answer::of(&self.execute(vec![HostCommand { caller, command }])[0]).unwrap()
@@ -158,6 +166,16 @@ fn a_table_changes_at_the_commit_and_no_repeat_has_an_effect() {
 }
 
 #[test]
+fn a_continued_import_is_refused_at_once_if_its_table_has_got_rows() {
+    let mut service = Service::default();
+    service.step(table(), begin(2)).unwrap();
+    service.add(0, &[("a", 1)]).unwrap();
+    service.execute(vec![command("add old")]);
+    assert_eq!(service.step(table(), begin(2)), Err(Refusal::NotEmpty));
+    assert_eq!(service.step(table(), Step::Begin { rows: 2, replaces: true }).unwrap().position, 1);
+}
+
+#[test]
 fn duplicates_bar_the_commit_and_a_forgotten_import_leaves_nothing() {
     let mut service = Service::default();
     service.step(table(), begin(3)).unwrap();
@@ -178,7 +196,9 @@ fn rows_that_an_earlier_release_has_checked_are_not_swapped_in() {
     let mut service = Service::default();
     service.step(table(), begin(1)).unwrap();
     service.add(0, &[("a", 1)]).unwrap();
+    assert_eq!(service.listed_positions(), [1]);
     service.release += 1;
+    assert_eq!(service.listed_positions(), [0]);
     assert_eq!(service.step(table(), Step::Commit { replaces: true }), Err(Refusal::Released));
     assert_eq!(service.step(table(), begin(1)).unwrap().position, 0);
     service.add(0, &[("a", 1)]).unwrap();

@@ -90,7 +90,7 @@ impl Imports<'_> {
     }
 
     /// Fails if a release has come since the import began.
-    fn current(&self, id: &Id) -> Result<(Progress, &Stripes), Refusal> {
+    pub(super) fn current(&self, id: &Id) -> Result<(Progress, &Stripes), Refusal> {
         let (open, table) = (self.open(id)?, self.table(id.target.name())?);
         if open.is_complete || open.program == self.program(table) {
             Ok((open, table))
