@@ -90,7 +90,9 @@ impl Imports<'_> {
         let may_fill = table.is_some_and(|table| replaces || !has_entries(&table.unordered()));
         let is_occupied = table.is_some() && !may_fill;
         // Another input takes the place of an import that has nothing to lose.
-        let is_needed = |open: &Progress| open.position > 0 && !(table.is_some() && open.is_complete);
+        let is_needed = |open: &Progress| {
+            open.position > 0 && (table.is_none() || (!open.is_complete && open.program == program))
+        };
         match self.get(&open_key(&id.target)).filter(|open| open.id == *id || is_needed(open)) {
             Some(open) if (&open.id, open.rows) != (id, rows) => {
                 return Err(Refusal::OtherInput { position: open.position, rows: open.rows });

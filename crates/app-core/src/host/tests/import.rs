@@ -206,6 +206,17 @@ fn rows_that_an_earlier_release_has_checked_are_not_swapped_in() {
 }
 
 #[test]
+fn after_a_release_another_file_takes_the_place_of_an_open_import() {
+    let mut service = Service::default();
+    service.step(table(), begin(2)).unwrap();
+    service.add(0, &[("a", 1)]).unwrap();
+    service.release += 1;
+    let other = Id { input: Digest([1; 32]), ..table() };
+    assert_eq!(service.step(other, begin(3)).unwrap().position, 0);
+    assert_eq!(service.add(1, &[("b", 1)]), Err(Refusal::NotOpen));
+}
+
+#[test]
 fn a_client_without_a_grant_writes_no_table_and_cancels_no_import() {
     for request in [Request::Step(table(), begin(1)), Request::Cancel(verb().target), Request::List] {
         let replies =
