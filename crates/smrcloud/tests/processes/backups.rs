@@ -50,8 +50,8 @@ async fn is_refused_after(scripts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
-async fn drill_a_replica_does_not_vote_with_a_backup_that_cp_or_tar_put_back() {
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_replica_does_not_vote_with_a_backup_that_cp_or_tar_put_back() {
     is_refused_after(&[
         "rm -r \"$1\"; cp -a \"$0\" \"$1\"",
         "cp -a \"$0/.\" \"$1\"",

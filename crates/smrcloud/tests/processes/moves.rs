@@ -27,8 +27,8 @@ fn place(name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
-async fn drill_a_place_is_drained_under_load_and_stays_empty() {
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_place_is_drained_under_load_and_stays_empty() {
     let deployed = Deployed::described(PAXOS.on_disk());
     deployed.describe_also(&["a", "b", "c"].map(place).concat());
     deployed.up_again();

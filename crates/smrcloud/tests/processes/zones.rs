@@ -80,8 +80,8 @@ impl Drop for Supervisor {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
-async fn drill_a_zone_brings_its_replica_back_while_the_administrators_key_is_away() {
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn a_zone_brings_its_replica_back_while_the_administrators_key_is_away() {
     let deployed = Deployed::described(MINBFT.on_disk());
     put_ssh(deployed.home.path());
     deployed.describe_also(PLACES);

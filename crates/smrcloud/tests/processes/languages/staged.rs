@@ -33,8 +33,8 @@ app.run()
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
-async fn drill_a_conversion_ends_without_its_command_and_is_computed_again_if_its_checkpoint_is_lost() {
+#[ignore = "needs Python; .ci/run runs it"]
+async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_checkpoint_is_lost() {
     rescue_after_a_conversion(|store| {
         let files = fs::read_dir(store).expect("a store").flatten();
         let checkpoints = files.filter(|file| file.file_name().to_string_lossy().starts_with("cp-"));
