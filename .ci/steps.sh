@@ -29,10 +29,12 @@ step() {
     shift
     printf '\n== %s\n' "$name"
     times=$(mktemp)
+    is_running=1
     set +e
     { time { (set -e && "$@" 2>&3 3>&-); }; } 3>&2 2>"$times"
     code=$?
     set -e
+    is_running=
     [ "$code" = 0 ] || failed=': FAILED'
     read -r wall user system < <(tail -n 1 "$times")
     rm "$times"
@@ -52,6 +54,20 @@ run_steps() {
         [ "$code" = 0 ] || echo "$name" >>"$failures"
     done
     is_running=
+}
+
+# Sets the variables and tools with which `.ci/run` and the drills of `.ci/full` share one build.
+use_test_build() {
+    # With the first, tests would overwrite what they compare with. The second would slow the simulator down.
+    unset RECORD CARGO_INCREMENTAL
+    # The user of the step `readme` runs what is built here.
+    umask 022
+    # See .cargo/rustc-wrapper.
+    export SMALL_PROGRAMS=${SMALL_PROGRAMS:-1}
+
+    target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+    export SMRCLOUD=$target/debug/smrcloud
+    PATH=$target/tools/venv/bin:$target/tools/conda/bin:$PATH
 }
 
 # Exits if a step has failed.
