@@ -27,8 +27,8 @@ pub(in crate::bench) struct Cluster {
 
 impl Cluster {
     pub(super) fn start(system: &System) -> Result<Cluster, Trouble> {
-        let release = system.release()?;
         let folder = Scratch::new(system.name)?;
+        let release = format!("{} {}", system.name, (system.provide)(&folder.0)?);
         output(Command::new("openssl").args(OPENSSL.split_whitespace()).current_dir(&folder.0))?;
         let mut generator = (system.generator)(&folder.0)?;
         let members = Member::three()?;
@@ -80,24 +80,14 @@ impl Cluster {
 /// The commands of a known system. They run in a folder with `key.pem` and `certificate.pem`.
 pub(in crate::bench) struct System {
     pub(in crate::bench) name: &'static str,
-    /// The Debian package with the server.
-    pub(super) package: &'static str,
+    /// Builds or finds the server, and returns its version.
+    pub(super) provide: fn(&Path) -> Result<String, Trouble>,
     /// Unmeasured rounds under each load.
     pub(super) warm_rounds: u32,
     /// Builds the load program.
     pub(super) generator: fn(&Path) -> Result<Command, Trouble>,
     /// Configures one of the members.
     pub(super) server: fn(&Path, &Member, &[Member]) -> Result<Command, Trouble>,
-}
-
-impl System {
-    fn release(&self) -> Result<String, Trouble> {
-        let version =
-            output(Command::new("dpkg-query").args(["-Wf", "${source:Upstream-Version}", self.package]));
-        let version = version.ok().filter(|version| !version.is_empty());
-        let version = version.ok_or_else(|| Trouble::not_installed(self.name, self.package))?;
-        Ok(format!("{} {version}", self.name))
-    }
 }
 
 pub(super) struct Member {

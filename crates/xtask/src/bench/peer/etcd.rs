@@ -7,8 +7,22 @@ use super::cluster::{Member, System};
 use crate::process::{Trouble, output};
 use crate::root;
 
-pub(super) const SYSTEM: System =
-    System { name: "etcd", package: "etcd-server", warm_rounds: 1, generator, server };
+pub(super) const SYSTEM: System = System { name: "etcd", provide, warm_rounds: 1, generator, server };
+
+const MODULE: &str = "go.etcd.io/etcd/server/v3";
+
+/// Builds the version with which the suites of etcd's API compare. Debian's is years older.
+fn provide(folder: &Path) -> Result<String, Trouble> {
+    let suites = root().join("crates/smrcloud/tests/etcd");
+    let go = |arguments: &[&str]| {
+        let mut go = Command::new("go");
+        go.args(arguments).current_dir(&suites);
+        go
+    };
+    output(go(&["build", "-buildvcs=false", "-o"]).arg(folder.join("etcd")).arg(MODULE))?;
+    let version = output(&mut go(&["list", "-m", "-f", "{{.Version}}", MODULE]))?;
+    Ok(version.trim().trim_start_matches('v').to_owned())
+}
 
 fn generator(folder: &Path) -> Result<Command, Trouble> {
     let (source, program) = (root().join("crates/xtask/peers/etcd"), folder.join("load"));
@@ -16,12 +30,12 @@ fn generator(folder: &Path) -> Result<Command, Trouble> {
     Ok(Command::new(program))
 }
 
-fn server(_: &Path, member: &Member, all: &[Member]) -> Result<Command, Trouble> {
+fn server(folder: &Path, member: &Member, all: &[Member]) -> Result<Command, Trouble> {
     let url = |port| format!("https://127.0.0.1:{port}");
     let cluster: Vec<String> =
         all.iter().map(|member| format!("{}={}", member.id, url(member.member_port))).collect();
     let (clients, members) = (url(member.client_port), url(member.member_port));
-    let mut etcd = Command::new("etcd");
+    let mut etcd = Command::new(folder.join("etcd"));
     etcd.args(["--name", &member.id.to_string(), "--initial-cluster", &cluster.join(",")])
         .args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients])
         .args(["--listen-peer-urls", &members, "--initial-advertise-peer-urls", &members])

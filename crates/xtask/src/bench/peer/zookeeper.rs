@@ -9,8 +9,9 @@ use crate::process::{Trouble, output, read, write};
 use crate::root;
 
 /// The virtual machines compile for a long time, and are several times slower meanwhile.
-pub(super) const SYSTEM: System =
-    System { name: "zookeeper", package: "libzookeeper-java", warm_rounds: 10, generator, server };
+pub(super) const SYSTEM: System = System { name: "zookeeper", provide, warm_rounds: 10, generator, server };
+
+const PACKAGE: &str = "libzookeeper-java";
 
 const JARS: [&str; 5] =
     ["zookeeper", "slf4j-simple", "netty-codec", "netty-resolver", "netty-transport-native-unix-common"];
@@ -27,6 +28,12 @@ ssl.clientAuth=none
 sslQuorum=true
 ssl.quorum.trustStore.location=certificate.pem
 ";
+
+fn provide(_: &Path) -> Result<String, Trouble> {
+    let version = output(Command::new("dpkg-query").args(["-Wf", "${source:Upstream-Version}", PACKAGE]));
+    let version = version.ok().filter(|version| !version.is_empty());
+    version.ok_or_else(|| Trouble::not_installed(SYSTEM.name, PACKAGE))
+}
 
 fn generator(folder: &Path) -> Result<Command, Trouble> {
     let source = root().join("crates/xtask/peers/zookeeper/Load.java");
