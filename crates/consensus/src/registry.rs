@@ -10,6 +10,7 @@ use crate::batch::{Batch, Entry};
 use crate::config::Config;
 use crate::group::LocalReplica;
 use crate::lanes::schedule::Schedule;
+use crate::pool::FORWARD_BYTES_MAX;
 use crate::profile::Profile;
 use crate::protocol::{Base, EngineEffects, EngineEvent, EngineInput, EngineStatus, Protocol};
 use crate::quorum::QuorumCertificate;
@@ -232,16 +233,37 @@ registry! {
     }
 }
 
+/// Most entries of messages that are joined. More would save the receiver little.
+const JOINED_MAX: usize = 64;
+
+impl Message {
+    /// Takes the entries of `next` if both messages forward entries, and all fit into one. The receiver then
+    /// checks their signatures together. Returns whether `next` need not be sent.
+    pub fn join(&mut self, next: &mut Message) -> bool {
+        let (Some(entries), Some(more)) = (self.forwarded(), next.forwarded()) else { return false };
+        let fits = entries.len() + more.len() <= JOINED_MAX
+            && entries.iter().chain(&*more).map(Entry::bytes).sum::<usize>() <= FORWARD_BYTES_MAX;
+        if fits {
+            entries.append(more);
+        }
+        fits
+    }
+
+    fn forwarded(&mut self) -> Option<&mut Vec<Entry>> {
+        match self {
+            Message::Pbft(pbft::Message::SyncMessage(SyncMessage::Forward(entries)))
+            | Message::Lanes(lanes::Message::SyncMessage(SyncMessage::Forward(entries))) => Some(entries),
+            _ => None,
+        }
+    }
+}
+
 impl Verified<Message> {
     /// The same message. If it forwards entries, only those that `keep` accepts stay in it; `None` if none
     /// do.
     pub fn keep_forwarded(self, keep: impl FnMut(&Entry) -> bool) -> Option<Verified<Message>> {
         self.rewrap(|mut message| {
-            let (Message::Pbft(pbft::Message::SyncMessage(SyncMessage::Forward(entries)))
-            | Message::Lanes(lanes::Message::SyncMessage(SyncMessage::Forward(entries)))) = &mut message
-            else {
-                return Some(message);
-            };
+            let Some(entries) = message.forwarded() else { return Some(message) };
             entries.retain(keep);
             (!entries.is_empty()).then_some(message)
         })
@@ -317,10 +339,32 @@ pub struct UnknownProtocol;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::batch::{EntryBody, SystemEntry};
     use crate::pbft::tests::{group_of_four, local};
     use crate::view_change_votes::ViewChangeVote;
     use smr_crypto::Verifier;
     use smr_wire::{Timestamp, View};
+
+    #[test]
+    fn joined_messages_keep_their_entries_in_order_and_pass_the_checks_of_the_receiver() {
+        let (group, _) = group_of_four();
+        let (verifier, config) = (Verifier::new(8), Config::default());
+        let rules = Rules { group: &group, config: &config, verifier: &verifier };
+        let sync = |message| Message::Pbft(pbft::Message::SyncMessage(message));
+        for bytes in [1, 60 << 10] {
+            let entry = |mark| Entry::new(EntryBody::System(SystemEntry::sign(&local(1), vec![mark; bytes])));
+            let entries = Vec::from_iter((0..100).map(entry));
+            let mut messages =
+                Vec::from_iter(entries.chunks(1).map(|it| sync(SyncMessage::Forward(it.into()))));
+            let fetch = sync(SyncMessage::Fetch { after: Slot(1) });
+            messages.insert(3, fetch.clone());
+            messages.dedup_by(|next, message| message.join(next));
+            assert!(messages.len() < 50 && messages[1] == fetch);
+            assert!(messages.iter().all(|message| message.verify(ReplicaId(1), &rules).is_ok()));
+            let joined = messages.iter_mut().filter_map(Message::forwarded).flat_map(std::mem::take);
+            assert_eq!(Vec::from_iter(joined), entries);
+        }
+    }
 
     #[test]
     fn every_name_reads_back() {

@@ -30,6 +30,12 @@ impl Checking {
                 if waiting.recv_many(&mut asked, TOGETHER_MAX).await == 0 {
                     return;
                 }
+                if asked.len() < TOGETHER_MAX {
+                    // Tokio runs a woken task before other ready connections, so batches would stay small.
+                    tokio::task::yield_now().await;
+                    let more = std::iter::from_fn(|| waiting.try_recv().ok());
+                    asked.extend(more.take(TOGETHER_MAX - asked.len()));
+                }
                 let verifier = verifier.clone();
                 tokio::spawn(async move {
                     check(&verifier, asked);

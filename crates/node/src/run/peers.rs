@@ -146,6 +146,15 @@ enum Said {
 }
 
 impl Frame {
+    /// See [`smr_consensus::Message::join`].
+    fn join(&mut self, next: &mut Frame) -> bool {
+        let (Said::ToOne(said), Said::ToOne(next)) = (&mut self.said, &mut next.said) else { return false };
+        match (&mut said.1, &mut next.1) {
+            (Message::Consensus(message), Message::Consensus(more)) => said.0 == next.0 && message.join(more),
+            _ => false,
+        }
+    }
+
     fn encode_onto(&self, bytes: &mut Vec<u8>) {
         match &self.said {
             Said::ToAll(encoded) => bytes.extend_from_slice(encoded),
@@ -263,7 +272,8 @@ where
                 continue;
             }
         };
-        let Some(frames) = frames else { return Ok(()) };
+        let Some(mut frames) = frames else { return Ok(()) };
+        frames.dedup_by(|next, frame| frame.join(next));
         let peer = runtime.metrics.peer(to);
         peer.sent.add(frames.len() as u64);
         for frame in frames {

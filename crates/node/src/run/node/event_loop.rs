@@ -122,6 +122,11 @@ impl EventLoop {
             if !self.execution.is_whole() {
                 break Err(Ended::Panicked("a thread that executes commands panicked".to_owned()));
             }
+            if let [Waiting { event: Event::Request { .. }, .. }] = turn[..] {
+                // Tokio runs a woken task before other ready connections. Each request would then be
+                // forwarded in a packet of its own.
+                tokio::task::yield_now().await;
+            }
             turn.drain(..).for_each(|waiting| self.take(waiting));
             queues.inbox.grow(self.runtime.known().contacts.len(), &self.runtime.sources);
             self.publish();
