@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 use borsh::{BorshDeserialize, BorshSerialize};
 use zeroize::Zeroizing;
 
-use crate::Digest;
 use crate::curve::{self, Point, Scalar, SharePoint};
+use crate::{Digest, IdentityKey};
 
 /// The public key of a service. It stays the same when the shares change. The 48 bytes may be no valid key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, BorshSerialize, BorshDeserialize)]
@@ -95,6 +95,15 @@ impl KeyShare {
         SignatureShare(
             self.secret.sign(&statement.0).expect("a share is made from a secret that is not zero"),
         )
+    }
+
+    /// An Ed25519 key that only a holder of this share can derive, and that reveals nothing about the share.
+    /// Each `context` gives another key.
+    #[must_use]
+    pub fn derive_key(&self, context: &[u8]) -> IdentityKey {
+        let secret = self.to_secret_bytes();
+        let seed = Zeroizing::new(Digest::of("SMRCLOUD-DERIVED-KEY-V1", &[&*secret, context]).0);
+        IdentityKey::from_seed(&seed)
     }
 
     /// For sealed storage: the index as two bytes little endian, then the secret as 32 bytes big endian.

@@ -39,6 +39,9 @@ pub const ALPN_CLIENT_ADDRESSES: &str = "smr-client/3";
 /// crashes.
 pub const ALPN_CLIENT_KNOWN: &str = "smr-client/4";
 
+/// As [`ALPN_CLIENT_KNOWN`], and a request may accept replies that the replicas sign with their reply keys.
+pub const ALPN_CLIENT_COSIGNED: &str = "smr-client/5";
+
 /// Protocol between replicas.
 pub const ALPN_PEER: &str = "smr-peer/1";
 

@@ -3,6 +3,7 @@
 //! - [`ids`]: newtypes for slots, views, replicas, sessions and more;
 //! - [`codec`]: encodes and decodes values;
 //! - [`client`]: requests, replies and their proofs, the service descriptor, the endpoint certificate;
+//! - [`reply_keys`], [`cosigned`], [`frames`]: replies that replicas sign in place of the service key;
 //! - [`idempotency`]: commands with a key;
 //! - [`stream`]: events, their cursors and consumers;
 //! - [`delivery`]: attempts at events, skips and redeliveries;
@@ -10,9 +11,12 @@
 
 pub mod client;
 pub mod codec;
+pub mod cosigned;
 pub mod delivery;
+pub mod frames;
 pub mod idempotency;
 pub mod ids;
+pub mod reply_keys;
 pub mod stream;
 pub mod web;
 

@@ -46,7 +46,7 @@ pub struct Envelope {
     /// The agreed time from which the envelope has no effect. [`Content::Status`] ignores it, and so does
     /// [`Sender::Client`], whose command has a deadline of its own.
     pub not_after: Timestamp,
-    /// Whether a service that tolerates only crashes signs the answer. Other services always do.
+    /// Whether the service key must sign the answer. Otherwise the sender trusts the gateway.
     pub wants_proof: bool,
     /// The question itself.
     pub content: Content,

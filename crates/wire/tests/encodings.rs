@@ -8,10 +8,13 @@ use smr_wire::client::{
     CommandId, Contact, Descriptor, EXPIRED, EndpointCertificate, Endpoints, FaultModel, ProofKind,
     TimedCommand, WIRE_VERSION,
 };
+use smr_wire::cosigned::{Branch, CosignedProof, CosignedReply, ReadRequest};
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL, KeyHeader, freed};
+use smr_wire::reply_keys::{ReplyKeyCertificate, ReplyKeys};
 use smr_wire::{
-    Access, Call, ClientId, Command, Epoch, FromContact, Hint, Outcome, Refusal, Reply, ReplyProof, Request,
-    RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact,
+    Access, Call, ClientId, Command, Epoch, FromContact, Hint, Outcome, Refusal, ReplicaId, Reply,
+    ReplyProof, Request, RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact,
 };
 use smr_wire_fuzz::pins::Pins;
 
@@ -106,6 +109,7 @@ fn encodings_are_unchanged() {
     pins.add("outcomes.keyed", &[reused, full, freed(about)], hash);
     let moved = Contact { address: "replica-1.example.org:7000".into(), key: PublicKey([5; 32]) };
     pins.add("from.addresses", &FromContact::Addresses(vec![moved]), hash);
+    add_cosigned(&mut pins, &key, &tree);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
 }
 
@@ -134,4 +138,24 @@ fn changed_descriptors_are_refused_or_written_back_unchanged() {
         read += 1;
     }
     assert!(read > 50, "only {read} were read");
+}
+
+fn add_cosigned(pins: &mut Pins, key: &IdentityKey, tree: &merkle::Tree) {
+    let request = Request::sign(key, service(), Call::Open { nonce: 5, window: 16 });
+    let (about, outcome, root) = (CommandId::opening(5), Outcome::Answer(vec![7]), tree.root());
+    pins.add("cosigned.read-leaf", &ReadRequest::of(&request).leaf(about.number, &outcome), hash);
+    pins.add("to.cosignable", &ClientFrame::Cosignable(request), hash);
+    let (epoch, keys) = (Epoch(2), vec![None, Some(key.public())]);
+    let keys = ReplyKeys { service: service(), epoch, write_threshold: 2, read_threshold: 3, keys };
+    let signed =
+        [keys.statement(), ReplyKeys::block_statement(epoch, &root), keys.read_statement(Slot(4), &root, 3)];
+    pins.add("cosigned.statements", &signed, hash);
+    let certificate = ReplyKeyCertificate { keys, signature: ServiceSignature([3; 96]) };
+    pins.add("from.reply-keys", &ContactFrame::ReplyKeys(certificate), hash);
+    let branch =
+        Branch { slot: Slot(4), path: tree.path(1), signatures: vec![(ReplicaId(1), key.sign(&root))] };
+    let proofs = [CosignedProof::Block(branch.clone()), CosignedProof::Read(vec![branch])];
+    let frames =
+        proofs.map(|proof| ContactFrame::Cosigned(CosignedReply { about, outcome: outcome.clone(), proof }));
+    pins.add("from.cosigned", &frames, hash);
 }
