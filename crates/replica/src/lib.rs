@@ -70,16 +70,16 @@ mod state;
 pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
-pub use interface::{effect, ended, gate, message, status, swap, vitals};
+pub use interface::{effect, ended, gate, message, reads, status, swap, vitals};
 pub use membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };
-pub use parameters::{config, round_trips, scheduling, settings, tuning, version};
+pub use parameters::{config, primary_choice, round_trips, scheduling, settings, tuning, version};
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::import;
 pub use state::{
-    adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, resharing,
-    rights, sessions, settling, snapshot, staging, state_size, system, timers, web,
+    adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, reply_keys,
+    resharing, rights, sessions, settling, snapshot, staging, state_size, system, timers, web,
 };
 
 pub use config::Config;

@@ -8,6 +8,8 @@ mod checkpoints;
 mod client;
 mod configuration;
 mod confirming;
+mod cosigning;
+mod demand;
 mod dump;
 pub mod early_messages;
 mod endpoints;
@@ -25,6 +27,7 @@ mod offline;
 mod orders;
 mod peer;
 mod postponed_requests;
+mod primary_choice;
 mod program;
 mod program_end;
 mod purging;
@@ -33,6 +36,7 @@ mod reads;
 mod reexecution;
 mod replay;
 mod reply_expiry;
+mod reply_keys;
 mod restart;
 mod rollback_detection;
 mod scheduler;
@@ -65,6 +69,7 @@ use smr_crypto::dkg::Assurance;
 use smr_crypto::threshold::GroupKey;
 use smr_crypto::{Digest, Verifier};
 use smr_wire::client::Endpoints;
+use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
 use self::adopting::Adopting;
@@ -105,11 +110,13 @@ use crate::membership::incarnations::Incarnations;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
 use crate::parameters::config::Config;
+use crate::parameters::primary_choice::PrimaryChoice;
 use crate::parameters::round_trips::RoundTrips;
 use crate::parameters::scheduling::Scheduling;
 use crate::parameters::settings::Settings;
 use crate::parameters::version::Version;
 use crate::replica::key_generation::{Voice, Wants};
+use crate::replies::demand::Demand;
 use crate::replies::quota::Quota;
 use crate::replies::signers::Signers;
 use crate::replies::waiting::ConnectionId;
@@ -187,6 +194,7 @@ pub struct Replica {
     blocks: Blocks,
     shares: Shares,
     signers: Signers,
+    demand: Demand,
     /// See [`Status::accused`].
     accused: BTreeSet<ReplicaId>,
     /// Whether the signature that is being combined is checked here.
@@ -227,6 +235,7 @@ pub struct Replica {
     pace: Pace,
     fetching: Fetching,
     round_trips: RoundTrips,
+    primary_choice: PrimaryChoice,
 }
 
 /// A request on its way into the pool.
@@ -346,6 +355,7 @@ impl Replica {
             blocks: Blocks::new(genesis.config.blocks_kept, genesis.config.blocks_bytes_max),
             shares: Shares::default(),
             signers: Signers::default(),
+            demand: Demand::default(),
             accused: BTreeSet::new(),
             combines_checked: false,
             relying: BTreeSet::new(),
@@ -381,6 +391,7 @@ impl Replica {
             fetching: Fetching::default(),
             agreed: genesis.config.clone(),
             round_trips: RoundTrips::default(),
+            primary_choice: PrimaryChoice::default(),
             settings: None,
             config: genesis.config.clone(),
             genesis,
@@ -420,8 +431,11 @@ impl Replica {
                 let (from, message) = message.into_parts();
                 self.on_peer(from, message);
             }
-            Event::Request { connection, entry } => self.on_request(connection, entry),
-            Event::Reads { connection, entry, source } => self.on_reads(connection, entry, source),
+            Event::Request { connection, entry, accepts } => self.on_request(connection, entry, accepts),
+            Event::Reads { connection, entry, source, accepts } => {
+                self.on_reads(connection, entry, source, accepts);
+            }
+            Event::PeerReads { from, batch, sources } => self.on_read_batch(from, batch, sources),
             Event::SnapshotRead(outcomes) => self.on_snapshot_read(outcomes),
             Event::Read { slot, requests, answers } => self.on_read(slot, requests, answers),
             Event::Relies(connection) => {
@@ -665,6 +679,7 @@ impl Replica {
                 self.effects.push(Effect::Broadcast(Message::Consensus(message)));
             }
             EngineEffect::Decide { slot, batch } => {
+                self.count_load(&batch);
                 self.foresee(slot, &batch);
                 self.decided.push_back((slot, batch));
                 self.admit_decided();
@@ -679,7 +694,10 @@ impl Replica {
                 self.finishing.note_record(&record);
                 self.persist(record);
             }
-            EngineEffect::Report(seen) => self.report(Observation::Consensus(seen)),
+            EngineEffect::Report(seen) => {
+                self.note_view();
+                self.report(Observation::Consensus(seen));
+            }
         }
     }
 
@@ -759,6 +777,7 @@ impl Replica {
                 self.tick_endpoints(clock);
                 self.tick_timers();
                 self.tick_purging();
+                self.tick_primary_choice();
             }
             Timer::Ceremony => {
                 if self.makes_shares() {
@@ -770,6 +789,7 @@ impl Replica {
                 }
             }
             Timer::Transfer => self.on_transfer_timer(),
+            Timer::Reads => self.on_reads_timer(),
             Timer::AtHand => self.continue_fetching(),
             Timer::Shares => self.on_shares_timer(),
         }
@@ -806,6 +826,10 @@ impl Replica {
     fn statement_digest(&self, statement: Statement) -> Option<Digest> {
         match statement {
             Statement::Block(slot) => self.blocks.get(slot).map(|block| block.statement(&self.service, slot)),
+            Statement::ReplyKeys(..) => {
+                let current = self.system.reply_keys.as_ref().map(ReplyKeys::statement);
+                current.filter(|_| self.reply_keys_statement() == Some(statement))
+            }
             Statement::Endpoints(..) => {
                 let current = self.system.endpoints.as_ref().map(Endpoints::statement);
                 current.filter(|_| self.endpoints_statement() == Some(statement))

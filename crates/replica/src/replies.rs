@@ -1,24 +1,30 @@
-//! Blocks of replies. A Merkle tree covers all replies of a slot. The [`signers`] of a block sign its root.
-//! The contact combines f+1 shares into the signature that clients verify.
+//! Blocks of replies. A Merkle tree covers all replies of a slot. The replicas sign its root with their
+//! reply keys, and the contact passes on f+1 signatures. On [`demand`], the [`signers`] of a block also
+//! compute shares, and the contact combines f+1 of them into the signature of the service.
 //!
 //! ```text
 //!   decided -> executed: leaves, root, statement -> own share, others' shares -> combined -> replies sent
 //! ```
 //!
-//! The contact does not check the signature: the client does, and says so if it is wrong. Then the contact
+//! The contact does not check that signature: the client does, and says so if it is wrong. Then the contact
 //! checks the shares, finds the bad one, and sends the reply again.
 
+pub mod demand;
 mod places;
 pub mod quota;
 pub mod signers;
 pub mod waiting;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::threshold::{ServiceSignature, SignatureShare};
-use smr_crypto::{Digest, merkle};
+use smr_crypto::{Digest, Signature, merkle};
 use smr_wire::client::CommandId;
+use smr_wire::cosigned::{Branch, CosignedProof, CosignedReply};
+use smr_wire::reply_keys::ReplyKeyCertificate;
 use smr_wire::web::Bound;
 use smr_wire::{ClientId, Epoch, Outcome, Refusal, ReplicaId, Reply, ReplyProof, ServiceId, Slot, Timestamp};
 
@@ -34,6 +40,8 @@ pub enum Statement {
     Block(Slot),
     /// The contacts of an epoch, issued at an agreed time.
     Endpoints(Epoch, Timestamp),
+    /// So many reply keys of an epoch. Known since [`crate::Version::V0_4_0`].
+    ReplyKeys(Epoch, u16),
 }
 
 /// A reply of a block, or the command that will have one.
@@ -100,6 +108,9 @@ pub struct Block {
     bytes: u64,
     tree: merkle::Tree,
     proof: Option<BlockProof>,
+    cosignatures: Option<Cosignatures>,
+    /// Ends of periods at which a client was waiting for a proof.
+    periods_awaited: u32,
     /// Whether the signature is checked here, because a client found one wrong, or does not check it itself.
     is_checked: bool,
     /// The period of [`Blocks`] in which the block was added.
@@ -112,6 +123,13 @@ pub enum BlockProof {
     Signed(ServiceSignature),
     /// Under crash faults, clients trust the channel of their contact.
     Channel,
+}
+
+/// Proof of the replies in a block for clients that accept reply keys. The signatures are valid.
+#[derive(Clone, Debug)]
+pub struct Cosignatures {
+    pub certificate: Arc<ReplyKeyCertificate>,
+    pub signatures: Vec<(ReplicaId, Signature)>,
 }
 
 impl Block {
@@ -133,6 +151,8 @@ impl Block {
             bytes,
             tree,
             proof: None,
+            cosignatures: None,
+            periods_awaited: 0,
             is_checked: false,
             period: 0,
         }
@@ -174,6 +194,26 @@ impl Block {
         let Member { about, .. } = self.members[member];
         let outcome = self.members[member].outcome().clone();
         Some(Reply { about, outcome, proof })
+    }
+
+    /// The same with the signatures of reply keys, and their certificate.
+    pub fn cosigned_reply(
+        &self,
+        slot: Slot,
+        member: usize,
+    ) -> Option<(CosignedReply, Arc<ReplyKeyCertificate>)> {
+        let Cosignatures { certificate, signatures } = self.cosignatures.clone()?;
+        let proof = CosignedProof::Block(Branch { slot, path: self.tree.path(member), signatures });
+        let member = &self.members[member];
+        Some((CosignedReply { about: member.about, outcome: member.outcome().clone(), proof }, certificate))
+    }
+
+    pub fn is_cosigned(&self) -> bool {
+        self.cosignatures.is_some()
+    }
+
+    pub fn periods_awaited(&self) -> u32 {
+        self.periods_awaited
     }
 }
 
@@ -290,12 +330,6 @@ impl Blocks {
         self.places.get(key)
     }
 
-    /// The reply to a command, if it is stored and has a proof.
-    pub fn reply(&self, key: &Key) -> Option<Reply> {
-        let (slot, index) = self.find(key)?;
-        self.blocks.get(&slot)?.reply(slot, index)
-    }
-
     /// The `waiting` commands whose latest reply is in the block of `slot`.
     pub fn answered_by<'a>(&'a self, slot: Slot, waiting: &'a Waiting) -> impl Iterator<Item = Key> + 'a {
         let members = self.blocks.get(&slot).map_or(&[][..], Block::members);
@@ -319,6 +353,24 @@ impl Blocks {
     pub fn prove(&mut self, slot: Slot, proof: BlockProof) {
         if let Some(block) = self.blocks.get_mut(&slot) {
             block.proof = Some(proof);
+        }
+    }
+
+    pub fn cosign(&mut self, slot: Slot, cosignatures: Cosignatures) {
+        if let Some(block) = self.blocks.get_mut(&slot) {
+            block.cosignatures = Some(cosignatures);
+        }
+    }
+
+    /// No longer finds the reply to a command in the block of `slot`.
+    pub fn give_up(&mut self, key: &Key, slot: Slot) {
+        self.places.remove(key, slot);
+    }
+
+    /// Notes that a period ends while a client waits for a proof of the block of `slot`.
+    pub fn note_awaited(&mut self, slot: Slot) {
+        if let Some(block) = self.blocks.get_mut(&slot) {
+            block.periods_awaited = block.periods_awaited.saturating_add(1);
         }
     }
 
@@ -401,8 +453,10 @@ pub struct Shares {
 #[derive(Clone, Copy, Debug)]
 struct Share {
     digest: Option<Digest>,
-    /// `None` if the author only agrees on the digest. It joined after these shares were dealt.
+    /// `None` if the author only agrees on the digest.
     share: Option<SignatureShare>,
+    /// Made with the reply key of the author, and not verified.
+    signature: Option<Signature>,
 }
 
 /// What a signature on a statement takes.
@@ -427,18 +481,41 @@ impl Shares {
         if self.faulty.contains(&author) {
             return;
         }
-        self.note(statement, author, Share { digest, share: Some(share) });
+        self.note(statement, author, Share { digest, share: Some(share), signature: None });
     }
 
     /// Notes that `author` agrees on the digest of a statement, although it has no share for it.
     pub fn agree(&mut self, statement: Statement, author: ReplicaId, digest: Digest) {
-        self.note(statement, author, Share { digest: Some(digest), share: None });
+        self.note(statement, author, Share { digest: Some(digest), share: None, signature: None });
+    }
+
+    /// Notes that `author` agrees on the digest of a block, with the signature of its reply key.
+    pub fn cosign(&mut self, slot: Slot, author: ReplicaId, digest: Digest, signature: Signature) {
+        let said = Share { digest: Some(digest), share: None, signature: Some(signature) };
+        self.note(Statement::Block(slot), author, said);
+    }
+
+    /// The signatures of reply keys on this digest of a block.
+    pub fn signatures(&self, slot: Slot, digest: Digest) -> impl Iterator<Item = (ReplicaId, Signature)> {
+        let all = self.shares.get(&Statement::Block(slot)).into_iter().flatten();
+        all.filter(move |(_, said)| said.digest == Some(digest))
+            .filter_map(|(author, said)| Some((*author, said.signature?)))
+    }
+
+    pub fn drop_signature(&mut self, slot: Slot, author: ReplicaId) {
+        if let Some(said) = self.shares.get_mut(&Statement::Block(slot)).and_then(|all| all.get_mut(&author))
+        {
+            said.signature = None;
+        }
     }
 
     fn note(&mut self, statement: Statement, author: ReplicaId, share: Share) {
         let known = self.shares.entry(statement).or_default().entry(author).or_insert(share);
-        if known.digest.is_none() || known.digest != share.digest || known.share.is_none() {
+        if known.digest.is_none() || known.digest != share.digest {
             *known = share;
+        } else {
+            known.share = known.share.or(share.share);
+            known.signature = known.signature.or(share.signature);
         }
     }
 
@@ -515,6 +592,11 @@ impl Shares {
         fresh
     }
 
+    /// Whether the predecessor of `author` has spoken on a statement.
+    pub fn is_inherited(&self, statement: Statement, author: ReplicaId) -> bool {
+        self.inherited.contains(&(statement, author))
+    }
+
     /// Drops a share if the predecessor of `author` sent it, and returns whether it did.
     fn drop_inherited(&mut self, statement: Statement, author: ReplicaId) -> bool {
         let Some(place) = self.inherited.iter().position(|entry| *entry == (statement, author)) else {
@@ -548,12 +630,16 @@ impl Shares {
         self.faulty.retain(|faulty| *faulty != author);
     }
 
-    /// Drops shares on old blocks and on replaced endpoint certificates.
-    pub fn prune(&mut self, oldest: Slot, endpoints: Option<Statement>) {
-        self.shares.retain(|statement, _| match statement {
-            Statement::Block(slot) => *slot > oldest,
-            Statement::Endpoints(..) => endpoints.is_none_or(|current| *statement >= current),
-        });
+    /// Drops the shares on the blocks up to `oldest`.
+    pub fn prune(&mut self, oldest: Slot) {
+        while let Some(first) = self.shares.first_entry().filter(|it| *it.key() <= Statement::Block(oldest)) {
+            first.remove();
+        }
+    }
+
+    /// Drops the shares on `replaced` certificates.
+    pub fn prune_certificates(&mut self, replaced: Range<Statement>) {
+        self.shares.retain(|statement, _| !replaced.contains(statement));
     }
 }
 
@@ -693,9 +779,10 @@ mod tests {
             [3, 4, 5].map(|slot| Statement::Block(Slot(slot))).into_iter().chain([1, 2, 3].map(endpoints));
         let mut shares = Shares::default();
         all.clone().for_each(|statement| shares.add(statement, ReplicaId(1), DIGEST, SHARE));
-        shares.prune(Slot(2), None);
+        shares.prune(Slot(2));
         assert!(all.clone().all(|statement| shares.of(statement, ReplicaId(1), Digest::default()).is_some()));
-        shares.prune(Slot(4), Some(endpoints(2)));
+        shares.prune(Slot(4));
+        shares.prune_certificates(endpoints(0)..endpoints(2));
         let kept: Vec<Statement> = all
             .filter(|statement| shares.of(*statement, ReplicaId(1), Digest::default()).is_some())
             .collect();

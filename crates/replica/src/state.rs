@@ -9,6 +9,7 @@ pub mod import;
 pub mod parked;
 pub mod programs;
 pub mod purging;
+pub mod reply_keys;
 pub mod resharing;
 pub mod rights;
 pub(crate) mod sections;

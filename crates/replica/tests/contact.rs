@@ -19,6 +19,7 @@ use smr_replica::{
     Timer, Upgrade, Version,
 };
 use smr_wire::client::{BadCertificate, CommandId, EXPIRED, NO_RIGHTS, TimedCommand};
+use smr_wire::frames::Accepts;
 
 use crate::common::runtime::Runtime;
 use smr_wire::{
@@ -102,7 +103,7 @@ impl Bench {
         let service = self.replica.system().endpoints.as_ref().expect("there is a key").service;
         let request = Request::sign(&self.client, service, call);
         let entry = Entry::new(EntryBody::Client(request));
-        self.handle(Event::Request { connection: ConnectionId(1), entry });
+        self.handle(Event::Request { connection: ConnectionId(1), entry, accepts: Accepts::ServiceKey });
     }
 
     /// The administrator says that all replicas follow this version.

@@ -9,7 +9,7 @@ use smr_consensus::ProtocolName;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::trusted_core::AttestedDealing;
 use smr_crypto::dkg::{Command, Confirm, Dealing, DecryptionKey};
-use smr_crypto::threshold::SignatureShare;
+use smr_crypto::threshold::{GroupKey, KeyShare, ServiceKey, SignatureShare};
 use smr_crypto::{Digest, IdentityKey, Signature, merkle};
 use smr_replica::erasure::{Erasure, NextKey};
 use smr_replica::idempotency::Keyed;
@@ -17,6 +17,7 @@ use smr_replica::message::{Offer, PeerMessage};
 use smr_replica::orders::pause::{PauseAction, PauseOrder};
 use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Programs, Release, Released};
+use smr_replica::reply_keys::{Announcement, Holder};
 use smr_replica::sessions::{LogPosition, Opening, Session};
 use smr_replica::settling::{Account, CommandRun, Finding, Report};
 use smr_replica::system::{SystemCommand, SystemState};
@@ -212,8 +213,15 @@ fn encodings_are_unchanged() {
         ("command-results", PeerMessage::CommandResults { slot: Slot(3), hashes: vec![3] }),
         ("history-query", PeerMessage::HistoryQuery { first: Slot(3), digests: vec![(Slot(3), 4)] }),
         ("history", PeerMessage::History { first: Slot(3), confirmed: Slot(4) }),
-        ("probe", PeerMessage::Probe { sent: Timestamp(5) }),
-        ("echo", PeerMessage::Echo { sent: Timestamp(5) }),
+        ("probe", PeerMessage::Probe { nonce: 5 }),
+        ("echo", PeerMessage::Echo { nonce: 5 }),
+        (
+            "load",
+            PeerMessage::Load(smr_replica::primary_choice::LoadReport {
+                share: 700,
+                round_trips_ms: vec![92; 4],
+            }),
+        ),
     ];
     for (name, message) in messages {
         pins.add(&format!("peer.{name}"), &Message::Peer(message), hash);
@@ -288,8 +296,30 @@ fn encodings_are_unchanged() {
         &SystemCommand::Purge { end: Slot(3), need: smr_replica::purging::Need::Files },
         hash,
     );
+    add_reply_keys(&mut pins);
+    add_reads(&mut pins, genesis.service(), &administrator);
     add_web(&mut pins, genesis.service(), &administrator);
     pins.compare(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encodings.txt"));
+}
+
+/// A replica derives its reply key again at each start, and the log has the public half.
+fn add_reply_keys(pins: &mut Pins) {
+    let share = KeyShare::from_secret_bytes(&[1; 34]).expect("a number below the order");
+    let shares =
+        GroupKey { threshold: 1, service_key: ServiceKey([2; 48]), share_keys: vec![share.public()] };
+    let holder = Holder { member: ReplicaId(1), epoch: Epoch(2), shares: &shares };
+    let announcement = Announcement::new(&smr_replica::reply_keys::derive(&share, holder.epoch), holder);
+    pins.add("system.reply-key", &SystemCommand::ReplyKey(announcement), hash);
+    let (slot, digest, signature) = (Slot(4), Digest([3; 32]), Signature([2; 64]));
+    let messages = [
+        ("cosigned", PeerMessage::Cosigned { slot, digest, signature, share: Some(SignatureShare([1; 96])) }),
+        ("signatures-wanted", PeerMessage::SignaturesWanted { first: slot }),
+        ("shares-wanted", PeerMessage::SharesWanted { until: slot }),
+        ("reply-keys-query", PeerMessage::ShareQuery { statement: Statement::ReplyKeys(Epoch(2), 3) }),
+    ];
+    for (name, message) in messages {
+        pins.add(&format!("peer.{name}"), &Message::Peer(message), hash);
+    }
 }
 
 /// Applications store the ids of users, and generated clients outlive a release.
@@ -308,4 +338,20 @@ fn add_web(pins: &mut Pins, service: ServiceId, key: &IdentityKey) {
     pins.add("system.policy", &Order::from(order), hash);
     let report = KeyReport { issuer, fetched: Timestamp(7), keys: keys.into_iter().collect() };
     pins.add("system.provider-keys", &SystemCommand::ProviderKeys(report), hash);
+}
+
+fn add_reads(pins: &mut Pins, service: ServiceId, key: &IdentityKey) {
+    use smr_consensus::{Entry, EntryBody};
+    use smr_replica::reads::{ReadBatch, ReadLeaves, Ticket};
+
+    let request = smr_wire::Request::sign(key, service, smr_wire::Call::Open { nonce: 1, window: 1 });
+    let requests = vec![(4, Entry::new(EntryBody::Client(request)))];
+    let batch =
+        ReadBatch { configuration: ConfigurationNumber(2), floor: Slot(3), is_verified: true, requests };
+    let ticket = Ticket { request: 4, command: RequestNumber(5) };
+    let leaves =
+        ReadLeaves { slot: Slot(3), leaves: vec![(ticket, Digest([6; 32]))], signature: Signature([7; 64]) };
+    pins.add("peer.reads", &Message::Peer(PeerMessage::Reads(batch)), hash);
+    pins.add("peer.read-leaves", &Message::Peer(PeerMessage::ReadLeaves(leaves)), hash);
+    pins.add("peer.reads-declined", &Message::Peer(PeerMessage::ReadsDeclined(vec![ticket])), hash);
 }

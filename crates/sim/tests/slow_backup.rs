@@ -3,6 +3,7 @@
 use smr_consensus::ProtocolName::{self, Minbft, Paxos, Pbft};
 use smr_replica::message::PeerMessage;
 use smr_replica::{Config, Message, Scheduling, Settings};
+use smr_sim::clients::Kind;
 use smr_sim::history::{Ask, Op};
 use smr_sim::network::Weather;
 use smr_sim::regions::Regions;
@@ -21,7 +22,7 @@ fn a_backup_that_runs_a_tenth_of_the_time_delays_no_reply() {
 }
 
 #[test]
-#[ignore = "simulates ten services; .ci/run runs it"]
+#[ignore = "simulates twenty services; .ci/run runs it"]
 fn short_pauses_and_slow_links_of_a_backup_delay_no_reply() {
     let cases = [Pbft, Minbft].map(|protocol| Case { protocol, slow: vec![1], contact: 2 });
     let short = Slowness::Pauses { pause_ms: 20, period_ms: 100 };
@@ -45,7 +46,7 @@ fn extended_no_backup_delays_replies_however_it_is_slow() {
 
 #[test]
 fn only_the_signers_in_turn_sign_once_the_backup_has_recovered() {
-    let mut world = Case { protocol: Pbft, slow: vec![2], contact: 0 }.service(None);
+    let mut world = Case { protocol: Pbft, slow: vec![2], contact: 0 }.service(Kind::Released, None);
     world.schedule(world.now_us(), Fault::Pause(2, SECOND_US / 5));
     writes_in(&mut world, SECOND_US / 2);
     let shares = shares_per_write(&mut world, SECOND_US / 4);
@@ -54,18 +55,22 @@ fn only_the_signers_in_turn_sign_once_the_backup_has_recovered() {
 
 #[test]
 fn distant_replicas_all_sign() {
-    let mut world = Case { protocol: Pbft, slow: vec![2], contact: 0 }.service(Some(regions(5, |_, _| 20)));
+    let mut world = Case { protocol: Pbft, slow: vec![2], contact: 0 }
+        .service(Kind::Released, Some(regions(5, |_, _| 20)));
     let shares = shares_per_write(&mut world, SECOND_US);
     assert!(shares > 3.9, "{shares}");
 }
 
 fn keep_their_rate(cases: &[Case], kinds: &[Slowness]) {
     let mut missed = Vec::new();
-    for case in cases {
-        let calm = writes_in(&mut case.service(None), SECOND_US);
+    for (case, client) in cases.iter().flat_map(|case| [(case, Kind::Current), (case, Kind::Released)]) {
+        let calm = writes_in(&mut case.service(client, None), SECOND_US);
         for slowness in kinds {
-            let slow = writes_in(&mut case.slowed(*slowness), SECOND_US);
-            let line = format!("{case:?}, {slowness:?}: {slow} of {calm} writes, {} %", 100 * slow / calm);
+            let slow = writes_in(&mut case.slowed(client, *slowness), SECOND_US);
+            let line = format!(
+                "{case:?}, {client:?}, {slowness:?}: {slow} of {calm} writes, {} %",
+                100 * slow / calm
+            );
             println!("{line}");
             missed.extend((10 * slow < 9 * calm).then_some(line));
         }
@@ -98,7 +103,7 @@ impl Case {
         self.slow.len().try_into().expect("few")
     }
 
-    fn service(&self, regions: Option<Regions>) -> World {
+    fn service(&self, client: Kind, regions: Option<Regions>) -> World {
         let setting = Setting {
             faults: self.faults(),
             regions,
@@ -108,6 +113,7 @@ impl Case {
             client_config: smr_client::Config::default(),
             scheduling: Scheduling::sequential(),
             clients: 1,
+            client_kinds: vec![client],
             commands: 0,
             ..Setting::calm(self.protocol)
         };
@@ -119,14 +125,14 @@ impl Case {
         world
     }
 
-    fn slowed(&self, slowness: Slowness) -> World {
+    fn slowed(&self, client: Kind, slowness: Slowness) -> World {
         let hosts = usize::from(self.protocol.profile().replicas(self.faults())) + 1;
         let round_trip_ms = |from, to| match slowness {
             Slowness::Links(ms) if self.slow.contains(&from) => ms,
             Slowness::LinkToContact(ms) if self.slow.contains(&from) && to == self.contact => ms,
             _ => 0,
         };
-        let mut world = self.service(Some(regions(hosts, round_trip_ms)));
+        let mut world = self.service(client, Some(regions(hosts, round_trip_ms)));
         if let Slowness::Pauses { pause_ms, period_ms } = slowness {
             for period in 0..=1000 / period_ms {
                 let at_us = world.now_us() + 1000 * period * period_ms;
@@ -161,7 +167,10 @@ fn shares_per_write(world: &mut World, span_us: u64) -> f64 {
     world.trace = Trace::of_what_is_said();
     let writes = writes_in(world, span_us);
     let is_share = |said: &&Said| {
-        matches!(said, Said::Between { message: Message::Peer(PeerMessage::ShareOn { .. }), .. })
+        matches!(
+            said,
+            Said::Between { message: Message::Peer(PeerMessage::Cosigned { share: Some(_), .. }), .. }
+        )
     };
     let shares = world.trace.said().iter().filter(is_share).count() / (world.size() - 1);
     f64::from(u32::try_from(shares).expect("few")) / f64::from(writes)

@@ -18,11 +18,15 @@ use smr_consensus::{Entry, EntryBody, Group, Written};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, PublicKey, Signature, dkg};
 use smr_wire::client::{CommandId, Contact};
+use smr_wire::cosigned::CosignedReply;
+use smr_wire::frames::Accepts;
+use smr_wire::reply_keys::ReplyKeyCertificate;
 use smr_wire::web::Sealed;
 use smr_wire::{ClientId, ConfigurationNumber, Hint, ReplicaId, Reply, Slot, Timestamp};
 
 use crate::genesis::{Genesis, Member};
 use crate::interface::message::{Incoming, Message};
+use crate::interface::reads::{Asker, ReadBatch};
 use crate::interface::status::{Flaw, Halt, NotRestarted};
 use crate::interface::swap::{StandbyReport, SwapEffect};
 use crate::membership::readmission_certificate::ReadmissionCertificate;
@@ -60,19 +64,28 @@ pub enum Event {
     Request {
         connection: ConnectionId,
         entry: Entry,
+        accepts: Accepts,
     },
     /// The same, if the application can answer all its commands without a slot; see [`Event::of_request`].
     Reads {
         connection: ConnectionId,
         entry: Entry,
         source: ReadSource,
+        accepts: Accepts,
+    },
+    /// A peer asks for signatures on reads; see [`crate::Replica::classify`].
+    PeerReads {
+        from: ReplicaId,
+        batch: ReadBatch,
+        /// One for each request. `None` if it may write.
+        sources: Vec<Option<ReadSource>>,
     },
     /// Results of [`Effect::ReadSnapshot`], in any order. Each command has exactly one.
     SnapshotRead(Vec<(Key, ReadOutcome)>),
     /// Result of [`Effect::Read`], with its `slot` and `requests`.
     Read {
         slot: Slot,
-        requests: Vec<(ConnectionId, Entry)>,
+        requests: Vec<(Asker, Entry)>,
         /// The answers to the first commands. The others go through the log.
         answers: Vec<Vec<u8>>,
     },
@@ -227,7 +240,26 @@ impl Event {
     }
 
     /// The event for a request that [`Entry::check`] accepted. `host` is that of the application.
-    pub fn of_request(connection: ConnectionId, entry: Entry, host: &dyn AnyHost) -> Event {
+    pub fn of_request(connection: ConnectionId, entry: Entry, accepts: Accepts, host: &dyn AnyHost) -> Event {
+        match ReadSource::of(&entry, host) {
+            Some(source) => Event::Reads { connection, entry, source, accepts },
+            None => Event::Request { connection, entry, accepts },
+        }
+    }
+}
+
+/// The state that answers a read without a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReadSource {
+    /// The current one, while no command runs.
+    AtRest,
+    /// That after the last confirmed slot, while other commands continue.
+    Snapshot,
+}
+
+impl ReadSource {
+    /// The source that can answer all commands of a request.
+    pub(crate) fn of(entry: &Entry, host: &dyn AnyHost) -> Option<ReadSource> {
         let all = |fits: &dyn Fn(&[u8]) -> bool| match entry.body() {
             EntryBody::Client(request) => {
                 let mut commands = request.call.contents().peekable();
@@ -241,22 +273,11 @@ impl Event {
             None => only_reads(command),
         };
         if all(&|command| Sealed::of(command).is_none() && host.reads_at_rest(command)) {
-            Event::Reads { connection, entry, source: ReadSource::AtRest }
-        } else if all(&fits_snapshot) {
-            Event::Reads { connection, entry, source: ReadSource::Snapshot }
+            Some(ReadSource::AtRest)
         } else {
-            Event::Request { connection, entry }
+            all(&fits_snapshot).then_some(ReadSource::Snapshot)
         }
     }
-}
-
-/// The state that answers a read without a slot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReadSource {
-    /// The current one, while no command runs.
-    AtRest,
-    /// That after the last confirmed slot, while other commands continue.
-    Snapshot,
 }
 
 /// Effects must be carried out in order.
@@ -312,7 +333,7 @@ pub enum Effect {
     Read {
         slot: Slot,
         /// The requests that the commands come from.
-        requests: Vec<(ConnectionId, Entry)>,
+        requests: Vec<(Asker, Entry)>,
         commands: Vec<HostCommand>,
     },
     /// Run commands on a snapshot, beside all other work ([`smr_app::host::snapshot_reads`]).
@@ -350,6 +371,13 @@ pub enum Effect {
     Reply {
         connection: ConnectionId,
         reply: Reply,
+    },
+    /// Send a reply, after its certificate if the client lacks that; see
+    /// [`smr_wire::frames::SentCertificate`].
+    Cosigned {
+        connection: ConnectionId,
+        reply: CosignedReply,
+        certificate: Arc<ReplyKeyCertificate>,
     },
     Hint {
         connection: ConnectionId,
@@ -458,6 +486,8 @@ pub enum Timer {
     AtHand,
     /// Signature shares on replies are late.
     Shares,
+    /// A tick of the reads that wait for signatures.
+    Reads,
 }
 
 /// Events for operators and tests.
@@ -475,7 +505,7 @@ pub enum Observation {
     },
     /// Dealings prove that the trusted cores of these replicas are compromised: they attested invalid shares.
     CoresBroken(Vec<ReplicaId>),
-    /// A replica sent an invalid signature share. Its later shares are ignored.
+    /// A replica sent an invalid signature on replies. If that was a share, its later ones are ignored.
     BadShare(ReplicaId),
     Stable(Slot),
     /// A quorum certified another state for this slot than this replica has.

@@ -60,6 +60,7 @@ fn counts(effect: &Effect) -> bool {
             | Effect::Broadcast(_)
             | Effect::Regroup(_)
             | Effect::Reply { .. }
+            | Effect::Cosigned { .. }
             | Effect::Archive(_)
             | Effect::Hint { .. }
     );

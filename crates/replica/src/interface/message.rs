@@ -11,9 +11,11 @@ use smr_consensus::verified::{Rules, Verified, Verify};
 use smr_consensus::{Group, Refused};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, PublicKey, Signature, merkle};
-use smr_wire::{ConfigurationNumber, ReplicaId, Slot, Timestamp};
+use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
+use crate::interface::reads::{ReadBatch, ReadLeaves, Ticket, check_count};
 use crate::membership::reconfiguration::Reconfiguration;
+use crate::parameters::primary_choice::LoadReport;
 use crate::replies::Statement;
 use crate::state::confirmation::Confirm;
 use crate::state::snapshot;
@@ -149,12 +151,11 @@ pub enum PeerMessage {
     /// Asks for [`PeerMessage::Echo`]; see [`crate::round_trips`]. Both are known since
     /// [`crate::Version::V0_3_0`].
     Probe {
-        /// The sender's clock.
-        sent: Timestamp,
+        nonce: u64,
     },
     Echo {
         /// That of the probe.
-        sent: Timestamp,
+        nonce: u64,
     },
     /// Known since [`crate::Version::V0_4_0`].
     SlotResult(SlotResult),
@@ -169,6 +170,30 @@ pub enum PeerMessage {
     /// [`crate::Version::V0_4_0`], and count only between the replicas of a [`crate::Pairing`].
     KeyShareQuery,
     KeyShare(PresentShare),
+    /// The sender agrees on the digest of a block, and signs it with its reply key. This message and the next
+    /// two are known since [`crate::Version::V0_4_0`].
+    Cosigned {
+        slot: Slot,
+        digest: Digest,
+        /// Only a contact that passes it on verifies it.
+        signature: Signature,
+        share: Option<SignatureShare>,
+    },
+    /// Asks for [`PeerMessage::Cosigned`] on the block of `first`, and on the next
+    /// [`DEMAND_SLOTS`](crate::replies::demand::DEMAND_SLOTS).
+    SignaturesWanted {
+        first: Slot,
+    },
+    /// Clients of some contact need the signature of the service on the coming blocks.
+    SharesWanted {
+        until: Slot,
+    },
+    /// See [`crate::primary_choice`]. Known since [`crate::Version::V0_4_0`].
+    Load(LoadReport),
+    /// Asks for one of the next two about each command. All are known since [`crate::Version::V0_4_0`].
+    Reads(ReadBatch),
+    ReadLeaves(ReadLeaves),
+    ReadsDeclined(Vec<Ticket>),
 }
 
 /// Most roots of a slot that can become suspects at once.
@@ -223,6 +248,10 @@ impl Verify for PeerMessage {
                 rules.signed(from, &checkpoint.statement(rules.group), signature)
             }
             PeerMessage::Stable(certificate) | PeerMessage::Moved(certificate) => certificate.check(rules),
+            PeerMessage::Reads(batch) => batch.verify(rules),
+            // The contact verifies the signature, if it needs it.
+            PeerMessage::ReadLeaves(signed) => check_count(&signed.leaves),
+            PeerMessage::ReadsDeclined(tickets) => check_count(tickets),
             PeerMessage::StateOffer(offer) => offer.verify(rules),
             PeerMessage::SlotResult(SlotResult { hashes, .. }) if hashes.len() > HASHES_MAX => Err(Refused::Shape),
             PeerMessage::SlotResult(SlotResult { slot, previous, result, signature, .. }) => {
@@ -237,6 +266,9 @@ impl Verify for PeerMessage {
             PeerMessage::Share { .. }
             | PeerMessage::ShareOn { .. }
             | PeerMessage::Agrees { .. }
+            | PeerMessage::Cosigned { .. }
+            | PeerMessage::SignaturesWanted { .. }
+            | PeerMessage::SharesWanted { .. }
             | PeerMessage::ReadQuery { .. }
             | PeerMessage::ReadIndex { .. }
             | PeerMessage::HistoryQuery { .. }
@@ -246,6 +278,7 @@ impl Verify for PeerMessage {
             | PeerMessage::KeyShare(_)
             | PeerMessage::Probe { .. }
             | PeerMessage::Echo { .. }
+            | PeerMessage::Load(_)
             | PeerMessage::Results { .. }
             | PeerMessage::CommandResults { .. }
             | PeerMessage::ShareQuery { .. }

@@ -85,8 +85,20 @@ pub fn drop_unfinished(system: &mut SystemState) -> usize {
 /// shares belong to one service key.
 #[must_use]
 pub fn with_members_of(base: SystemState, replayed: SystemState) -> SystemState {
-    let SystemState { configurations, ceremony, attempt, key, endpoints, resharing, erasure, .. } = base;
-    SystemState { configurations, ceremony, attempt, key, endpoints, resharing, erasure, ..replayed }
+    let SystemState {
+        configurations, ceremony, attempt, key, endpoints, resharing, erasure, reply_keys, ..
+    } = base;
+    SystemState {
+        configurations,
+        ceremony,
+        attempt,
+        key,
+        endpoints,
+        resharing,
+        erasure,
+        reply_keys,
+        ..replayed
+    }
 }
 
 /// The snapshot of a state that the administrator has computed, certified with the identity keys of its

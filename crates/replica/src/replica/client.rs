@@ -8,6 +8,7 @@ use smr_consensus::{EngineEvent, Entry};
 use smr_crypto::Digest;
 use smr_crypto::threshold::{GroupKey, ServiceSignature, SignatureShare};
 use smr_wire::client::{CommandId, FaultModel};
+use smr_wire::frames::Accepts;
 use smr_wire::{Call, EndpointCertificate, Hint, ReplicaId, Slot};
 
 use super::{Offering, Replica};
@@ -22,7 +23,7 @@ use crate::state::sessions::Key;
 impl Replica {
     /// Handles a verified request of a client. Stored replies are sent at once, and other commands are
     /// offered for ordering.
-    pub(super) fn on_request(&mut self, connection: ConnectionId, entry: Entry) {
+    pub(super) fn on_request(&mut self, connection: ConnectionId, entry: Entry, accepts: Accepts) {
         let EntryBody::Client(request) = entry.body() else {
             return;
         };
@@ -32,7 +33,7 @@ impl Replica {
         }
         let abouts = CommandId::all(&request.call);
         let about = abouts.first().copied();
-        if self.postpones(connection, &entry) {
+        if self.postpones(connection, &entry, accepts) {
             return;
         }
         let is_closed = self.is_silent() || self.takes_no_commands();
@@ -48,7 +49,7 @@ impl Replica {
         if self.waiting.len_with(&keys) > self.config.waiting_max as usize {
             return self.hint(connection, about, Hint::Busy);
         }
-        self.subscribe(connection, request);
+        self.subscribe(connection, request, accepts);
         let (mut unsigned, mut answered) = (BTreeSet::new(), true);
         for key in &keys {
             if self.relying.contains(&connection)
@@ -57,12 +58,11 @@ impl Replica {
                 self.blocks.doubt(slot);
                 self.blocks.check(slot);
             }
-            if let Some(reply) = self.blocks.reply(key) {
-                self.waiting.take(key);
-                self.effects.push(Effect::Reply { connection, reply });
+            self.waiting.add(*key, connection, accepts);
+            if self.send_reply(key) {
                 continue;
             }
-            self.waiting.add(*key, connection);
+            self.give_up_unprovable(key);
             match self.blocks.find(key) {
                 Some((slot, _)) => {
                     unsigned.insert(slot);
@@ -73,11 +73,15 @@ impl Replica {
             }
         }
         for slot in unsigned {
-            if !self.try_combine(Statement::Block(slot)) {
-                self.ask_shares(slot);
+            self.try_cosign(slot);
+            if self.is_awaited(slot) && !self.try_combine(Statement::Block(slot)) {
+                self.ask_for_proof(slot);
+                self.demand_proofs(accepts, self.executed.next());
+                answered &= !self.is_past_proving(slot);
             }
         }
         if !answered {
+            self.demand_proofs(accepts, self.executed.next());
             self.offering.insert(entry.digest(), Offering { connection, keys });
             self.inbox.push_back(EngineEvent::Offer(entry));
         }
@@ -137,14 +141,10 @@ impl Replica {
 
     /// Sends this replica's share on a statement to `from`.
     pub(super) fn on_share_query(&mut self, from: ReplicaId, statement: Statement) {
-        if let Some(digest) = self.statement_digest(statement)
-            && self.shares.agrees(statement, self.local.me, digest)
-            && !self.is_silent()
+        if let Some(message) = self.endorsement(statement)
             && self.quota.may_answer(from)
         {
-            let share = self.shares.of(statement, self.local.me, digest);
-            let agrees = PeerMessage::Agrees { statement, digest };
-            self.send(from, share.map_or(agrees, |share| self.share_message(statement, digest, share)));
+            self.send(from, message);
             if let Statement::Block(slot) = statement
                 && self.sign_out_of_turn(slot)
             {
@@ -188,12 +188,30 @@ impl Replica {
             self.blocks.prove(slot, BlockProof::Channel);
             self.reply(slot);
         } else if !block.members().is_empty() {
-            if self.keys.of(Statement::Block(slot)).is_some_and(|held| held.share.is_some()) {
-                self.unsettled.insert(slot);
-            }
+            self.sign_block(slot);
+        }
+    }
+
+    /// Contributes to those proofs of the block of `slot` that the contacts want.
+    fn sign_block(&mut self, slot: Slot) {
+        let (need, wants_shares) = (self.need(slot), self.wants_shares(slot));
+        self.renew_demand(slot, need);
+        // Proposals wait for unsettled slots, so only shares that are sure to come may count.
+        let expects_shares = wants_shares && !self.demand.is_late(slot);
+        if self.has_share_for(slot) && (expects_shares || need.is_some()) {
+            self.unsettled.insert(slot);
+        }
+        if wants_shares {
+            self.await_shares(slot);
             self.sign_or_agree(slot);
             self.try_combine(Statement::Block(slot));
-            self.await_shares(slot);
+        } else {
+            self.cosign(slot);
+            // A command was woken, or an event has come, long after the last request of its kind.
+            if need == Some(Accepts::ServiceKey) {
+                self.ask_shares(slot);
+                self.await_shares(slot);
+            }
         }
     }
 
@@ -215,7 +233,7 @@ impl Replica {
     /// again, with a signature that was checked here.
     pub(super) fn on_refuted(&mut self, connection: ConnectionId, key: Key) {
         let Some((slot, _)) = self.blocks.find(&key) else { return };
-        self.waiting.add(key, connection);
+        self.waiting.add(key, connection, Accepts::ServiceKey);
         if self.blocks.doubt(slot) && !self.try_combine(Statement::Block(slot)) {
             self.ask_shares(slot);
         }
@@ -270,20 +288,28 @@ impl Replica {
             return;
         }
         self.shares.add(statement, self.local.me, Some(digest), share);
-        self.broadcast(self.share_message(statement, digest, share));
-        self.on_agreed(statement);
+        self.endorse(statement);
     }
 
     /// Agrees on the digest of a block of replies, for which this replica has no share.
     pub(super) fn agree(&mut self, statement: Statement, digest: Digest) {
         if self.system.version >= Version::V0_2_0 && matches!(statement, Statement::Block(_)) {
             self.shares.agree(statement, self.local.me, digest);
-            self.broadcast(PeerMessage::Agrees { statement, digest });
-            self.on_agreed(statement);
+            self.endorse(statement);
         }
     }
 
+    fn endorse(&mut self, statement: Statement) {
+        if let Some(message) = self.endorsement(statement) {
+            self.broadcast(message);
+        }
+        self.on_agreed(statement);
+    }
+
     pub(super) fn on_agreed(&mut self, statement: Statement) {
+        if let Statement::Block(slot) = statement {
+            self.try_cosign(slot);
+        }
         self.try_combine(statement);
         if let Statement::Block(slot) = statement {
             self.note_shares(slot);
@@ -291,13 +317,16 @@ impl Replica {
         }
     }
 
-    /// Marks `slot` as settled if this replica agrees on its block, the shares are there, and no client waits
-    /// here for its replies.
-    fn settle(&mut self, slot: Slot) {
+    /// Marks `slot` as settled if this replica agrees on its block, the wanted shares are there, and no
+    /// client waits here for its replies.
+    pub(super) fn settle(&mut self, slot: Slot) {
+        if !self.unsettled.contains(&slot) {
+            return;
+        }
         let statement = Statement::Block(slot);
         let digest = self.statement_digest(statement);
         let agrees = digest.is_some_and(|digest| self.shares.agrees(statement, self.local.me, digest));
-        let are_there = self.has_shares(slot) && !self.is_awaited(slot);
+        let are_there = (self.has_shares(slot) || !self.awaits_shares(slot)) && !self.is_awaited(slot);
         if agrees && (self.blocks.is_proven(slot) || are_there) && self.unsettled.remove(&slot) {
             self.report_settled();
         }
@@ -313,7 +342,10 @@ impl Replica {
     /// certificate needs the result. Returns whether it started.
     pub(super) fn try_combine(&mut self, statement: Statement) -> bool {
         let needed = match statement {
-            Statement::Block(slot) => !self.blocks.is_proven(slot) && self.is_awaited(slot),
+            Statement::Block(slot) => {
+                !self.blocks.is_proven(slot) && self.has_shares(slot) && self.is_awaited(slot)
+            }
+            Statement::ReplyKeys(..) => self.has_uncertified_keys(),
             Statement::Endpoints(_, issued) => {
                 self.endpoints.as_ref().is_none_or(|certificate| certificate.endpoints.issued < issued)
             }
@@ -340,7 +372,7 @@ impl Replica {
                 }
                 self.blocks.is_checked(slot)
             }
-            Statement::Endpoints(..) => true,
+            Statement::Endpoints(..) | Statement::ReplyKeys(..) => true,
         };
         self.combines_checked = is_checked;
         self.effects.push(Effect::Combine { statement, digest, is_checked, shares, key });
@@ -394,6 +426,7 @@ impl Replica {
                     .map(|endpoints| EndpointCertificate { endpoints, signature })
                     .or(self.endpoints.take());
             }
+            (Statement::ReplyKeys(..), Some(signature)) => self.on_reply_keys_certified(signature),
             // Only f+1 replicas have signed, so no further share may be on its way.
             (Statement::Block(slot), None) if self.system.version >= Version::V0_2_0 => self.ask_shares(slot),
             (_, None) => {}
@@ -401,15 +434,16 @@ impl Replica {
         self.combine_next();
     }
 
-    /// Starts the next combination that is needed: the endpoint certificate first, then blocks by age.
+    /// Starts the next combination that is needed: the certificates first, then blocks by age.
     pub(super) fn combine_next(&mut self) {
         let blocks = self.awaited_slots().into_iter().map(Statement::Block);
-        let mut needed = self.endpoints_statement().into_iter().chain(blocks);
+        let mut needed =
+            self.endpoints_statement().into_iter().chain(self.reply_keys_statement()).chain(blocks);
         needed.any(|statement| self.try_combine(statement));
     }
 
     /// Executed slots with unsigned replies that clients wait for, oldest first.
-    fn awaited_slots(&self) -> Vec<Slot> {
+    pub(super) fn awaited_slots(&self) -> Vec<Slot> {
         let mut slots: Vec<Slot> = self
             .waiting
             .commands()
@@ -427,13 +461,20 @@ impl Replica {
     pub(super) fn reply(&mut self, slot: Slot) {
         let answered: Vec<Key> = self.blocks.answered_by(slot, &self.waiting).collect();
         for key in answered {
-            if let Some(reply) = self.blocks.reply(&key)
-                && let Some(connection) = self.waiting.take(&key)
-            {
-                self.effects.push(Effect::Reply { connection, reply });
-            }
+            self.send_reply(&key);
         }
         self.push(slot);
+    }
+
+    /// Sends the reply to a waiting command, if it has a proof that the client accepts. Returns whether it
+    /// did.
+    fn send_reply(&mut self, key: &Key) -> bool {
+        let proven =
+            |place| self.proven_reply(place, self.waiting.connection(key)?, self.waiting.accepts(key)?);
+        let Some(effect) = self.blocks.find(key).and_then(proven) else { return false };
+        self.waiting.take(key);
+        self.effects.push(effect);
+        true
     }
 
     /// Repeats messages that may have been lost: shares, an unfinished checkpoint vote and key generation.
@@ -475,9 +516,9 @@ impl Replica {
             self.broadcast(vote);
         }
         self.ask_for_endpoints();
-        for slot in self.awaited_slots() {
-            self.ask_shares(slot);
-        }
+        self.announce_reply_key();
+        self.ask_for_reply_keys();
+        self.tick_demand();
         self.combine_next();
     }
 }

@@ -5,7 +5,7 @@
 //! replica watches its own clock, and has [`SystemCommand::Renew`] ordered. The agreed time of the log then
 //! decides whether the renewal is due.
 
-use smr_wire::Timestamp;
+use smr_wire::{Epoch, Timestamp};
 
 use super::Replica;
 use crate::interface::message::PeerMessage;
@@ -32,7 +32,7 @@ impl Replica {
 
     pub(super) fn certify_endpoints(&mut self) {
         if let Some(statement) = self.endpoints_statement() {
-            self.shares.prune(self.blocks.oldest(), Some(statement));
+            self.shares.prune_certificates(Statement::Endpoints(Epoch(0), Timestamp(0))..statement);
             self.sign(statement);
             self.await_endpoints();
         }
@@ -44,14 +44,19 @@ impl Replica {
         if let Some(statement @ Statement::Endpoints(_, issued)) = self.endpoints_statement()
             && certified != Some(issued)
         {
-            let digest = self.statement_digest(statement);
-            let share = |digest| Some((digest, self.shares.of(statement, self.local.me, digest)?));
-            match digest.and_then(share) {
-                Some((digest, share)) => self.broadcast(self.share_message(statement, digest, share)),
-                None => self.sign(statement),
-            }
-            self.broadcast(PeerMessage::ShareQuery { statement });
+            self.exchange_shares(statement);
         }
+    }
+
+    /// Sends this replica's share on a certificate, and asks for those of the others.
+    pub(super) fn exchange_shares(&mut self, statement: Statement) {
+        let digest = self.statement_digest(statement);
+        let share = |digest| Some((digest, self.shares.of(statement, self.local.me, digest)?));
+        match digest.and_then(share) {
+            Some((digest, share)) => self.broadcast(self.share_message(statement, digest, share)),
+            None => self.sign(statement),
+        }
+        self.broadcast(PeerMessage::ShareQuery { statement });
     }
 
     /// The statement about the current contacts, once there is a service key.

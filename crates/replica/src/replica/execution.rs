@@ -391,6 +391,7 @@ impl Replica {
                 Err(outdated) => self.halt(outdated.into()),
             },
             Applied::Released => self.report(Observation::Released(self.system.slot.next())),
+            Applied::ReplyKey => self.certify_reply_keys(),
             Applied::EndpointsRenewed => self.certify_endpoints(),
             Applied::CeremonyFailed(reason) => {
                 self.report(Observation::Ceremony(reason));
@@ -402,6 +403,7 @@ impl Replica {
             }
             Applied::KeyGenerated { qualified, excluded } => {
                 self.take_key();
+                self.announce_reply_key();
                 self.report_key(qualified, excluded);
             }
         }
@@ -553,7 +555,7 @@ impl Replica {
     fn close_block(&mut self, slot: Slot, block: Block) {
         let lost = self.blocks.add(slot, block);
         self.forget(&lost);
-        self.shares.prune(self.blocks.oldest(), self.endpoints_statement());
+        self.shares.prune(self.blocks.oldest());
         self.expect_pushes(slot);
         self.certify(slot);
         self.report_settled();

@@ -4,14 +4,21 @@
 use std::sync::Arc;
 
 use smr_crypto::threshold::{GroupKey, KeyShare};
+use smr_crypto::{IdentityKey, Verifier};
+use smr_wire::reply_keys::ReplyKeyCertificate;
 use smr_wire::{Epoch, ReplicaId, Slot};
 
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
-use crate::replies::Statement;
+use crate::parameters::version::Version;
+use crate::replies::{Block, Statement};
+use crate::state::reply_keys;
 
 /// Number of blocks whose clients may not have checked the signature yet.
 const BLOCKS_IN_DOUBT: u64 = 64;
+
+/// Most blocks that are signed before a share is erased. New replies wait behind them.
+const LAST_SIGNATURES_MAX: usize = 256;
 
 /// Oldest first. Replicas sign each statement with shares of one epoch, since others do not fit together.
 #[derive(Clone, Debug, Default)]
@@ -20,12 +27,31 @@ pub(super) struct Keys(Vec<Held>);
 /// The key with the shares of one epoch.
 #[derive(Clone, Debug)]
 pub(super) struct Held {
-    epoch: Epoch,
+    pub(super) epoch: Epoch,
     /// The shares sign blocks after this slot.
     since: Slot,
     pub(super) key: Arc<GroupKey>,
     /// `None` if this replica has none, or has erased it.
     pub(super) share: Option<Arc<KeyShare>>,
+    /// Derived from the share, and erased with it.
+    reply_key: Option<Arc<IdentityKey>>,
+    pub(super) certificate: Option<Arc<ReplyKeyCertificate>>,
+}
+
+impl Held {
+    fn new(epoch: Epoch, since: Slot, key: GroupKey) -> Held {
+        Held { epoch, since, key: Arc::new(key), share: None, reply_key: None, certificate: None }
+    }
+
+    fn set_share(&mut self, share: Arc<KeyShare>, verifier: &Arc<Verifier>) {
+        let reply_key = reply_keys::derive(&share, self.epoch);
+        self.reply_key = Some(Arc::new(reply_key.known_to(verifier.clone())));
+        self.share = Some(share);
+    }
+
+    pub(super) fn reply_key(&self) -> Option<&Arc<IdentityKey>> {
+        self.reply_key.as_ref()
+    }
 }
 
 impl Keys {
@@ -38,12 +64,25 @@ impl Keys {
     pub(super) fn of(&self, statement: Statement) -> Option<&Held> {
         self.0.iter().rev().find(|held| match statement {
             Statement::Block(slot) => slot > held.since,
-            Statement::Endpoints(epoch, _) => held.epoch == epoch,
+            Statement::Endpoints(epoch, _) | Statement::ReplyKeys(epoch, _) => held.epoch == epoch,
         })
     }
 
+    pub(super) fn in_epoch(&self, epoch: Epoch) -> Option<&Held> {
+        self.0.iter().find(|held| held.epoch == epoch)
+    }
+
+    pub(super) fn certify(&mut self, certificate: ReplyKeyCertificate) {
+        if let Some(held) = self.0.iter_mut().find(|held| held.epoch == certificate.keys.epoch) {
+            held.certificate = Some(Arc::new(certificate));
+        }
+    }
+
     /// Adds the shares of a new epoch. Those of the last one stay for the blocks up to its end.
-    fn add(&mut self, held: Held) {
+    fn add(&mut self, mut held: Held) {
+        // A state transfer within an epoch brings the same shares again.
+        let same = self.in_epoch(held.epoch).filter(|known| known.key == held.key);
+        held.certificate = same.and_then(|known| known.certificate.clone());
         self.0.retain(|earlier| earlier.epoch.0 + 1 == held.epoch.0);
         self.0.push(held);
     }
@@ -59,6 +98,7 @@ impl Keys {
         for (held, end) in self.0.iter_mut().zip(ends) {
             if end <= executed {
                 held.share = None;
+                held.reply_key = None;
             }
         }
     }
@@ -71,17 +111,23 @@ impl Replica {
             let (epoch, since) = (self.system.epoch(), self.system.resharing.since);
             let share = self.system.key_share(self.local.me, &self.secrets);
             let share = share.ok().map(Arc::new).or(self.handover.take_share(self.local.me.0, &key));
-            self.keys.add(Held { epoch, since, key: Arc::new(key), share });
+            let mut held = Held::new(epoch, since, key);
+            if let Some(share) = share {
+                held.set_share(share, &self.local.verifier);
+            }
+            self.keys.add(held);
         }
         self.certify_endpoints();
+        self.certify_reply_keys();
     }
 
     /// Takes the share of the leaver, if it arrives after the state.
     pub(super) fn inherit_late(&mut self) {
         let Some(held) = self.keys.0.last_mut() else { return };
         if let Some(share) = self.handover.take_share(self.local.me.0, &held.key) {
-            held.share = Some(share);
+            held.set_share(share, &self.local.verifier);
             self.certify_endpoints();
+            self.certify_reply_keys();
             self.speak(false);
         }
     }
@@ -105,25 +151,30 @@ impl Replica {
         }
     }
 
-    /// Erases the shares that this replica no longer needs, after it has executed a slot. First it signs each
-    /// block that may lack a share, because that is impossible afterwards.
+    /// Erases the shares that this replica no longer needs, after it has executed a slot. First it signs the
+    /// blocks that may lack a share, because that is impossible afterwards.
     pub(super) fn erase_shares(&mut self) {
         // A command that is being settled holds back signatures, and may lead to other replies.
         if !self.keys.has_old(self.executed) || self.cases.are_urgent() || self.executes_again() {
             return;
         }
-        for slot in self.blocks.slots().collect::<Vec<Slot>>() {
-            let statement = Statement::Block(slot);
-            let threshold = self.keys.of(statement).map_or(0, |held| held.key.threshold);
-            // Of the last blocks, a share may still prove bad.
-            let is_recent = slot > self.executed.minus(BLOCKS_IN_DOUBT);
-            if !self.shares.has(statement, self.local.me)
-                && (is_recent || self.shares.count(statement) < threshold.into())
-            {
-                self.sign(statement);
-            }
+        let slots: Vec<Slot> = self.blocks.slots().filter(|slot| self.may_lack_share(*slot)).collect();
+        let limit = if self.system.version < Version::V0_4_0 { slots.len() } else { LAST_SIGNATURES_MAX };
+        for slot in &slots[slots.len().saturating_sub(limit)..] {
+            self.sign(Statement::Block(*slot));
         }
         self.keys.erase(self.executed);
+    }
+
+    /// An old block needs no share if [the log](Self::is_past_proving) can repeat all its outcomes.
+    fn may_lack_share(&self, slot: Slot) -> bool {
+        // Of the last blocks, a share may still prove bad.
+        let is_recent = slot > self.executed.minus(BLOCKS_IN_DOUBT);
+        let mut members = self.blocks.get(slot).into_iter().flat_map(Block::members);
+        let is_only_copy = self.system.version < Version::V0_4_0
+            || members.any(|member| self.system.sessions.lacks_outcome(member.about));
+        !self.shares.has(Statement::Block(slot), self.local.me)
+            && (is_recent || (is_only_copy && !self.has_shares(slot)))
     }
 
     pub(super) fn report_key(&mut self, qualified: Vec<u16>, excluded: Vec<(u16, smr_crypto::dkg::Reason)>) {
@@ -142,7 +193,9 @@ mod tests {
     fn held(epoch: u32, since: u64) -> Held {
         let key = GroupKey { threshold: 1, service_key: ServiceKey([0; 48]), share_keys: Vec::new() };
         let share = KeyShare::from_secret_bytes(&[1; 34]).expect("a number below the order");
-        Held { epoch: Epoch(epoch), since: Slot(since), key: Arc::new(key), share: Some(Arc::new(share)) }
+        let mut held = Held::new(Epoch(epoch), Slot(since), key);
+        held.set_share(Arc::new(share), &Arc::new(Verifier::new(0)));
+        held
     }
 
     #[test]
@@ -160,5 +213,6 @@ mod tests {
         keys.erase(Slot(90));
         assert_eq!([90, 91].map(|slot| signs(&keys, block(slot))), [None, Some(3)]);
         assert!(keys.of(block(90)).is_some(), "shares of others can still be combined");
+        assert_eq!([90, 91].map(|slot| keys.of(block(slot)).unwrap().reply_key().is_some()), [false, true]);
     }
 }

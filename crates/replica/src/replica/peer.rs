@@ -1,8 +1,8 @@
 //! Hands each message of a peer to its handler, except those of the ordering.
 
-use smr_crypto::Digest;
 use smr_crypto::threshold::SignatureShare;
-use smr_wire::ReplicaId;
+use smr_crypto::{Digest, Signature};
+use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
 use crate::interface::message::PeerMessage;
@@ -12,8 +12,8 @@ impl Replica {
     pub(super) fn on_peer(&mut self, from: ReplicaId, message: PeerMessage) {
         match message {
             _ if self.withholds_answer(&message) => {}
-            // Only the partner in a planned replacement may send these.
-            PeerMessage::KeyShareQuery | PeerMessage::KeyShare(_) => {}
+            // Only the partner in a planned replacement may send key shares. Reads need `Replica::classify`.
+            PeerMessage::KeyShareQuery | PeerMessage::KeyShare(_) | PeerMessage::Reads(_) => {}
             PeerMessage::Share { statement, share } => self.on_share(from, statement, None, share),
             PeerMessage::ShareOn { statement, digest, share } => {
                 self.on_share(from, statement, Some(digest), share);
@@ -24,6 +24,13 @@ impl Replica {
                     self.on_agreed(statement);
                 }
             }
+            PeerMessage::Cosigned { slot, digest, signature, share } => {
+                self.on_cosigned(from, (slot, digest), signature, share);
+            }
+            PeerMessage::SignaturesWanted { first } => self.on_signatures_wanted(from, first),
+            PeerMessage::SharesWanted { until } => self.on_shares_wanted(until),
+            PeerMessage::ReadLeaves(leaves) => self.on_read_leaves(from, &leaves),
+            PeerMessage::ReadsDeclined(tickets) => self.on_reads_declined(from, &tickets),
             PeerMessage::ReadQuery { round } => self.on_read_query(from, round),
             PeerMessage::ReadIndex { round, configuration, slot } => {
                 self.on_read_index(from, (round, configuration), slot);
@@ -36,8 +43,9 @@ impl Replica {
                 self.on_peer_admitted(from, configuration, slot, barrier);
             }
             PeerMessage::SlotResult(result) => self.on_slot_result(from, result),
-            PeerMessage::Probe { sent } => self.send(from, PeerMessage::Echo { sent }),
-            PeerMessage::Echo { sent } => self.on_echo(from, sent),
+            PeerMessage::Load(report) => self.on_load(from, report),
+            PeerMessage::Probe { nonce } => self.send(from, PeerMessage::Echo { nonce }),
+            PeerMessage::Echo { nonce } => self.on_echo(from, nonce),
             PeerMessage::ShareQuery { statement } => {
                 self.on_share_query(from, statement);
             }
@@ -93,11 +101,32 @@ impl Replica {
         }
     }
 
+    fn on_cosigned(
+        &mut self,
+        from: ReplicaId,
+        (slot, digest): (Slot, Digest),
+        signature: Signature,
+        share: Option<SignatureShare>,
+    ) {
+        let statement = Statement::Block(slot);
+        if self.wants_share(statement) {
+            self.shares.cosign(slot, from, digest, signature);
+            if let Some(share) = share {
+                self.shares.add(statement, from, Some(digest), share);
+            }
+            self.on_agreed(statement);
+        }
+    }
+
     fn wants_share(&self, statement: Statement) -> bool {
         match statement {
             Statement::Block(slot) => self.blocks.wants(slot),
             // Only shares on the current endpoint certificate are useful.
             Statement::Endpoints(..) => self.endpoints_statement() == Some(statement),
+            // The sender may have admitted more announcements than this replica.
+            Statement::ReplyKeys(epoch, count) => {
+                epoch == self.system.epoch() && usize::from(count) <= self.local.group.size()
+            }
         }
     }
 }

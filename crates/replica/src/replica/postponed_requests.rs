@@ -3,6 +3,7 @@
 //! again and again.
 
 use smr_consensus::Entry;
+use smr_wire::frames::Accepts;
 
 use super::Replica;
 use crate::replies::waiting::ConnectionId;
@@ -11,6 +12,7 @@ use crate::replies::waiting::ConnectionId;
 pub(super) struct Postponed {
     connection: ConnectionId,
     entry: Entry,
+    accepts: Accepts,
     /// Whether the request was here already when the last period ended.
     is_old: bool,
 }
@@ -18,11 +20,11 @@ pub(super) struct Postponed {
 impl Replica {
     /// Keeps a request until this replica takes commands, if it takes none now and soon may. Returns whether
     /// it did.
-    pub(super) fn postpones(&mut self, connection: ConnectionId, entry: &Entry) -> bool {
+    pub(super) fn postpones(&mut self, connection: ConnectionId, entry: &Entry, accepts: Accepts) -> bool {
         let is_soon = self.takes_no_commands() && !self.transfer.is_wanted() && !self.is_silent();
         let keeps = is_soon && self.postponed.len() < self.config.waiting_max as usize;
         if keeps {
-            self.postponed.push(Postponed { connection, entry: entry.clone(), is_old: false });
+            self.postponed.push(Postponed { connection, entry: entry.clone(), accepts, is_old: false });
         }
         keeps
     }
@@ -32,8 +34,8 @@ impl Replica {
         if self.postponed.is_empty() || self.takes_no_commands() {
             return false;
         }
-        for Postponed { connection, entry, .. } in std::mem::take(&mut self.postponed) {
-            self.on_request(connection, entry);
+        for Postponed { connection, entry, accepts, .. } in std::mem::take(&mut self.postponed) {
+            self.on_request(connection, entry, accepts);
         }
         true
     }
@@ -75,8 +77,11 @@ mod tests {
             replica.step(Input { clock: Timestamp(1), event }, &mut effects);
             effects.iter().any(|effect| matches!(effect, Effect::Hint { hint: Hint::NotReady, .. }))
         };
-        let request =
-            |connection| Event::Request { connection: ConnectionId(connection), entry: entry.clone() };
+        let request = |connection| Event::Request {
+            connection: ConnectionId(connection),
+            entry: entry.clone(),
+            accepts: Accepts::ReplyKeys,
+        };
         assert!(is_sent_away(request(1)), "the service has no key yet");
         for event in [Event::Finish, request(1), request(2), Event::Closed(ConnectionId(2))] {
             assert!(!is_sent_away(event));

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::{CommandOutcome, LateOutcome};
+use smr_wire::frames::Accepts;
 use smr_wire::stream::{self, Push, SUBSCRIBED_MS};
 use smr_wire::{ClientId, Outcome, Request, Slot, Timestamp};
 
 use super::Replica;
-use crate::interface::effect::Effect;
 use crate::replies::waiting::ConnectionId;
 use crate::replies::{Member, MemberState};
 use crate::state::rights::Right;
@@ -33,9 +33,21 @@ struct Subscriber {
     client: ClientId,
     /// Each with the end of its subscription, by this replica's clock.
     streams: BTreeMap<String, Timestamp>,
+    /// The end of the last subscription that accepts only the service key.
+    service_key_until: Option<Timestamp>,
+}
+
+impl Subscriber {
+    fn accepts(&self) -> Accepts {
+        if self.service_key_until.is_some() { Accepts::ServiceKey } else { Accepts::ReplyKeys }
+    }
 }
 
 impl Subscribers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     pub(super) fn close(&mut self, connection: ConnectionId) {
         self.all.remove(&connection);
     }
@@ -56,10 +68,10 @@ impl Subscribers {
         stream_of(member).is_some_and(|stream| self.exposed.contains(&stream))
     }
 
-    fn of<'a>(&'a self, member: &Member) -> impl Iterator<Item = (ConnectionId, ClientId)> + 'a {
+    fn of<'a>(&'a self, member: &Member) -> impl Iterator<Item = (ConnectionId, &'a Subscriber)> + 'a {
         stream_of(member).into_iter().flat_map(|stream| {
             let subscribed = self.all.iter().filter(move |(_, it)| it.streams.contains_key(&stream));
-            subscribed.map(|(connection, it)| (*connection, it.client))
+            subscribed.map(|(connection, it)| (*connection, it))
         })
     }
 }
@@ -83,10 +95,15 @@ pub(super) fn take_pushes(late: &mut Vec<LateOutcome>) -> Vec<Member> {
 
 impl Replica {
     /// Notes the streams that a verified request reads.
-    pub(super) fn subscribe(&mut self, connection: ConnectionId, request: &Request) {
+    pub(super) fn subscribe(&mut self, connection: ConnectionId, request: &Request, accepts: Accepts) {
         for name in request.call.contents().filter_map(stream::Request::subscribed_by) {
-            let new = || Subscriber { client: request.client, streams: BTreeMap::new() };
-            let streams = &mut self.subscribers.all.entry(connection).or_insert_with(new).streams;
+            let new =
+                || Subscriber { client: request.client, streams: BTreeMap::new(), service_key_until: None };
+            let Subscriber { streams, service_key_until, .. } =
+                self.subscribers.all.entry(connection).or_insert_with(new);
+            if accepts == Accepts::ServiceKey {
+                *service_key_until = Some(self.clock.plus_ms(SUBSCRIBED_MS));
+            }
             if streams.len() < STREAMS_MAX || streams.contains_key(&name) {
                 streams.insert(name, self.clock.plus_ms(SUBSCRIBED_MS));
             }
@@ -101,21 +118,29 @@ impl Replica {
         }
     }
 
-    /// Sends the pushes of a proven block.
+    /// The keys that all subscribers accept, if the pushes of `slot` are not sent yet.
+    pub(super) fn need_of_pushes(&self, slot: Slot) -> Option<Accepts> {
+        let block = self.blocks.get(*self.subscribers.unsent.get(&slot)?)?;
+        let subscribers = block.members().iter().flat_map(|member| self.subscribers.of(member));
+        Some(subscribers.map(|(_, it)| it.accepts()).fold(Accepts::ReplyKeys, Accepts::min))
+    }
+
+    /// Sends the pushes of a block, once it has a proof for each subscriber.
     pub(super) fn push(&mut self, slot: Slot) {
-        if !self.blocks.is_proven(slot) || !self.subscribers.unsent.remove(&slot) {
+        let (Some(need), Some(block)) = (self.need_of_pushes(slot), self.blocks.get(slot)) else { return };
+        if !(self.blocks.is_proven(slot) || (need == Accepts::ReplyKeys && block.is_cosigned())) {
             return;
         }
-        let Some(block) = self.blocks.get(slot) else { return };
+        self.subscribers.unsent.remove(&slot);
         for (index, member) in block.members().iter().enumerate() {
             let may_read = |right| right != Right::Relay || self.subscribers.is_exposed(member);
             let allowed = self
                 .subscribers
                 .of(member)
-                .filter(|(_, it)| self.system.rights.of(*it).is_some_and(may_read));
-            let replies = allowed.filter_map(|(connection, _)| {
-                Some(Effect::Reply { connection, reply: block.reply(slot, index)? })
-            });
+                .filter(|(_, it)| self.system.rights.of(it.client).is_some_and(may_read));
+            let replies: Vec<_> = allowed
+                .filter_map(|(connection, it)| self.proven_reply((slot, index), connection, it.accepts()))
+                .collect();
             self.effects.extend(replies);
         }
     }
@@ -131,7 +156,10 @@ impl Replica {
     /// Forgets subscriptions that were not renewed, and blocks that are gone. Called every `repeat_ms`.
     pub(super) fn tick_subscribers(&mut self) {
         let Subscribers { all, unsent, .. } = &mut self.subscribers;
-        all.values_mut().for_each(|subscriber| subscriber.streams.retain(|_, until| *until > self.clock));
+        for subscriber in all.values_mut() {
+            subscriber.streams.retain(|_, until| *until > self.clock);
+            subscriber.service_key_until.take_if(|until| *until <= self.clock);
+        }
         all.retain(|_, subscriber| !subscriber.streams.is_empty());
         unsent.retain(|slot| !all.is_empty() && self.blocks.get(*slot).is_some());
     }

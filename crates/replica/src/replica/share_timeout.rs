@@ -106,6 +106,10 @@ impl Replica {
         }
     }
 
+    pub(super) fn awaits_shares(&self, slot: Slot) -> bool {
+        self.awaiting.blocks.contains_key(&slot)
+    }
+
     /// Waits for the shares on the first certificate of the contacts.
     pub(super) fn await_endpoints(&mut self) {
         if self.endpoints.is_none() {
@@ -233,6 +237,7 @@ impl Replica {
             (looks, due) = (looks + 1, self.clock.plus_ms(LOOK_MS));
             if looks.is_power_of_two() {
                 self.ask_for_endpoints();
+                self.ask_for_reply_keys();
             }
         }
         if looks < LOOKS_AT_ENDPOINTS {

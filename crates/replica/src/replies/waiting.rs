@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use smr_wire::frames::Accepts;
+
 use crate::state::sessions::Key;
 
 /// Id of a client's connection, chosen by the runtime.
@@ -12,7 +14,7 @@ pub struct ConnectionId(pub u64);
 /// The commands by connection, and the connections by command. Both maps hold the same pairs.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {
-    commands: BTreeMap<Key, ConnectionId>,
+    commands: BTreeMap<Key, (ConnectionId, Accepts)>,
     connections: BTreeMap<ConnectionId, BTreeSet<Key>>,
 }
 
@@ -22,9 +24,14 @@ impl Waiting {
         self.commands.len() + keys.iter().filter(|key| !self.contains(key)).count()
     }
 
-    /// Sends the reply of a command to `connection`, and no longer to an earlier one.
-    pub fn add(&mut self, key: Key, connection: ConnectionId) {
-        if let Some(earlier) = self.commands.insert(key, connection) {
+    /// Sends the reply of a command to `connection`, and no longer to an earlier one. If a connection asks
+    /// twice, the reply suits both requests.
+    pub fn add(&mut self, key: Key, connection: ConnectionId, accepts: Accepts) {
+        let waiter = self.commands.entry(key).or_insert((connection, accepts));
+        if waiter.0 == connection {
+            waiter.1 = waiter.1.min(accepts);
+        } else {
+            let (earlier, _) = std::mem::replace(waiter, (connection, accepts));
             self.leave(earlier, &key);
         }
         self.connections.entry(connection).or_default().insert(key);
@@ -37,7 +44,12 @@ impl Waiting {
 
     /// The connection that waits for the reply of this command.
     pub fn connection(&self, key: &Key) -> Option<ConnectionId> {
-        self.commands.get(key).copied()
+        self.commands.get(key).map(|(connection, _)| *connection)
+    }
+
+    /// The keys that may sign the reply of this command.
+    pub fn accepts(&self, key: &Key) -> Option<Accepts> {
+        self.commands.get(key).map(|(_, accepts)| *accepts)
     }
 
     /// All commands with waiting clients.
@@ -47,7 +59,7 @@ impl Waiting {
 
     /// Removes a command, and returns the connection that waited for it.
     pub fn take(&mut self, key: &Key) -> Option<ConnectionId> {
-        let connection = self.commands.remove(key)?;
+        let (connection, _) = self.commands.remove(key)?;
         self.leave(connection, key);
         Some(connection)
     }
@@ -90,7 +102,7 @@ mod tests {
     fn a_repeat_takes_no_more_room_and_an_answer_gives_all_of_it_back() {
         let mut waiting = Waiting::default();
         for connection in [1, 2, 2, 2] {
-            waiting.add(key(1), ConnectionId(connection));
+            waiting.add(key(1), ConnectionId(connection), Accepts::ReplyKeys);
         }
         assert_eq!(waiting.len_with(&[key(1), key(2)]), 2);
         assert_eq!(waiting.connections.len(), 1, "the first connection waits for nothing any more");
@@ -102,8 +114,8 @@ mod tests {
     #[test]
     fn no_command_waits_at_a_closed_connection() {
         let mut waiting = Waiting::default();
-        waiting.add(key(1), ConnectionId(1));
-        waiting.add(key(2), ConnectionId(2));
+        waiting.add(key(1), ConnectionId(1), Accepts::ReplyKeys);
+        waiting.add(key(2), ConnectionId(2), Accepts::ReplyKeys);
         waiting.close(ConnectionId(1));
         assert!(!waiting.contains(&key(1)) && waiting.contains(&key(2)));
         assert_eq!(waiting.clear(), [ConnectionId(2)]);

@@ -11,6 +11,7 @@ use smr_crypto::Digest;
 use smr_crypto::dkg::{self, Assurance, Ceremony, Outcome, Progress};
 use smr_crypto::threshold::GroupKey;
 use smr_wire::client::Endpoints;
+use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
 use crate::genesis::Genesis;
@@ -26,6 +27,7 @@ use crate::state::idempotency::IdempotencyKeys;
 use crate::state::parked::Parked;
 use crate::state::programs::Programs;
 use crate::state::purging::{Need, Purging};
+use crate::state::reply_keys::{Announcement, Holder};
 use crate::state::resharing::ResharingState;
 use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
@@ -74,6 +76,8 @@ pub struct SystemState {
     pub staging: Staging,
     pub web: Web,
     pub purging: Purging,
+    /// Those of the current epoch, from the first announcement on.
+    pub reply_keys: Option<ReplyKeys>,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -147,6 +151,7 @@ pub enum SystemCommand {
         end: Slot,
         need: Need,
     } = 26,
+    ReplyKey(Announcement) = 27,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -185,6 +190,7 @@ impl SystemState {
             staging: Staging::default(),
             web: Web::default(),
             purging: Purging::default(),
+            reply_keys: None,
         }
     }
 
@@ -264,6 +270,7 @@ impl SystemState {
             SystemCommand::NextKey(next) => {
                 return self.announce(author, next, genesis).then_some(Applied::NextKey);
             }
+            SystemCommand::ReplyKey(announced) => return self.add_reply_key(author, announced, rules),
             SystemCommand::Resized { .. } if self.version < Version::V0_3_0 => return None,
             SystemCommand::Resized { last } => {
                 let voters = self.size.vote(author, last);
@@ -329,7 +336,7 @@ impl SystemState {
         };
         match progress.ok()? {
             Progress::Closed(Outcome { group, qualified, excluded }) => {
-                self.key = Some(group);
+                (self.key, self.reply_keys) = (Some(group), None);
                 if let Some(resharing) = self.resharing.pending.take() {
                     self.resharing.shares = Some(resharing);
                     self.resharing.reshared += 1;
@@ -356,6 +363,20 @@ impl SystemState {
             Progress::Broken { dealers, .. } if !dealers.is_empty() => Some(Applied::CoresBroken(dealers)),
             _ => Some(Applied::CeremonyProgressed),
         }
+    }
+
+    /// `member` as the holder of a share, if it may announce a reply key. During a resharing, the shares
+    /// belong to the previous members.
+    pub fn holder(&self, member: ReplicaId) -> Option<Holder<'_>> {
+        let holder = Holder { member, epoch: self.epoch(), shares: self.key.as_ref()? };
+        (self.version >= Version::V0_4_0 && self.resharing.pending.is_none()).then_some(holder)
+    }
+
+    fn add_reply_key(&mut self, author: ReplicaId, key: Announcement, rules: &Rules<'_>) -> Option<Applied> {
+        let group = self.configurations.current().group(rules.group.service);
+        let list = key.added_to(self.reply_keys.as_ref(), self.holder(author)?, &group, rules.verifier)?;
+        self.reply_keys = Some(list);
+        Some(Applied::ReplyKey)
     }
 
     /// A command in the current attempt. Replicas cannot deal themselves if trusted cores do: f+1 of 2f+1
@@ -446,6 +467,8 @@ pub enum Applied {
     Rights,
     /// A member has announced its next decryption key.
     NextKey,
+    /// A member has announced its reply key.
+    ReplyKey,
     /// The contacts have a new date, and need a new certificate.
     EndpointsRenewed,
     /// The service behaves by this version from here on. This program may not follow it.

@@ -34,6 +34,7 @@ impl BorshSerialize for SystemState {
         if *version >= Version::V0_4_0 {
             (&self.timers, &self.confirmation, &self.adoption, &self.staging, &self.web, &self.purging)
                 .serialize(writer)?;
+            self.reply_keys.serialize(writer)?;
         }
         Ok(())
     }
@@ -59,7 +60,7 @@ impl SystemState {
         if version >= Version::V0_3_0 {
             (settling.waits, commands) = read(bytes)?;
         }
-        let (timers, confirmation, adoption, staging, web, purging) =
+        let (timers, confirmation, adoption, staging, web, purging, reply_keys) =
             if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
         if !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
@@ -91,6 +92,7 @@ impl SystemState {
             staging,
             web,
             purging,
+            reply_keys,
         })
     }
 }
