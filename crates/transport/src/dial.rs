@@ -4,9 +4,12 @@
 //! A name may have several IP addresses, of which some do not answer, often all of one family. As in RFC 8305
 //! ("happy eyeballs"), the families take turns, and the next address begins soon if the last one is silent.
 
+mod stopwatch;
+
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
@@ -44,9 +47,45 @@ where
     E: From<io::Error>,
     F: Future<Output = Result<T, E>>,
 {
+    Ok(dial_by(address, time_limit, plain, greet).await?.0)
+}
+
+/// As [`dial`], and returns the round trip to the other machine in ms, if the TCP handshake shows it.
+///
+/// # Errors
+/// As [`dial`].
+pub async fn dial_timed<T, E, F>(
+    address: &str,
+    time_limit: Duration,
+    greet: impl Fn(TcpStream) -> F,
+) -> Result<(T, Option<u64>), E>
+where
+    E: From<io::Error>,
+    F: Future<Output = Result<T, E>>,
+{
+    dial_by(address, time_limit, |ip| Box::pin(stopwatch::connect(ip)), greet).await
+}
+
+/// Gives a connection, and perhaps its round trip in ms.
+type Handshake = Pin<Box<dyn Future<Output = io::Result<(TcpStream, Option<u64>)>> + Send>>;
+
+fn plain(ip: SocketAddr) -> Handshake {
+    Box::pin(async move { Ok((TcpStream::connect(ip).await?, None)) })
+}
+
+async fn dial_by<T, E, F>(
+    address: &str,
+    time_limit: Duration,
+    handshake: fn(SocketAddr) -> Handshake,
+    greet: impl Fn(TcpStream) -> F,
+) -> Result<(T, Option<u64>), E>
+where
+    E: From<io::Error>,
+    F: Future<Output = Result<T, E>>,
+{
     let until = Instant::now() + time_limit;
     let ips = timeout_at(until, look_up(address)).await.map_err(|_| late())??;
-    reach(ips, until, greet).await
+    reach(ips, until, handshake, greet).await
 }
 
 fn late() -> io::Error {
@@ -56,20 +95,22 @@ fn late() -> io::Error {
 async fn reach<T, E, F>(
     mut left: Vec<SocketAddr>,
     until: Instant,
+    handshake: fn(SocketAddr) -> Handshake,
     greet: impl Fn(TcpStream) -> F,
-) -> Result<T, E>
+) -> Result<(T, Option<u64>), E>
 where
     E: From<io::Error>,
     F: Future<Output = Result<T, E>>,
 {
     loop {
-        let (stream, ip) = timeout_at(until, connect(&left)).await.map_err(|_| late())??;
+        let (stream, ip, round_trip_ms) =
+            timeout_at(until, connect(&left, handshake)).await.map_err(|_| late())??;
         left.retain(|other| *other != ip);
         // A program that accepts connections and says nothing must not use up the time of the others.
         let share = (until - Instant::now()) / u32::try_from(left.len() + 1).unwrap_or(1);
         let greeted = timeout(share, greet(stream)).await.unwrap_or_else(|_| Err(late().into()));
         if greeted.is_ok() || left.is_empty() {
-            return greeted;
+            return Ok((greeted?, round_trip_ms));
         }
     }
 }
@@ -161,12 +202,15 @@ fn in_turns(found: &[SocketAddr]) -> Vec<SocketAddr> {
     ordered
 }
 
-async fn connect(ips: &[SocketAddr]) -> io::Result<(TcpStream, SocketAddr)> {
+async fn connect(
+    ips: &[SocketAddr],
+    handshake: fn(SocketAddr) -> Handshake,
+) -> io::Result<(TcpStream, SocketAddr, Option<u64>)> {
     let attempt = |ip: SocketAddr| async move {
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the machine does not answer");
-        let stream = timeout(ANSWER_MAX, TcpStream::connect(ip)).await.map_err(late)??;
+        let (stream, round_trip_ms) = timeout(ANSWER_MAX, handshake(ip)).await.map_err(late)??;
         prepare(&stream)?;
-        Ok((stream, ip))
+        Ok((stream, ip, round_trip_ms))
     };
     first(ips.iter().copied().map(attempt)).await.map_err(|error| error.expect("there is an address"))
 }
@@ -205,7 +249,7 @@ mod tests {
         tokio::spawn(async move { right.accept().await.unwrap().0.write_all(b"k").await });
         let greet = |mut stream: TcpStream| async move { stream.read_u8().await };
         let until = Instant::now() + Duration::from_secs(3);
-        assert_eq!(reach(ips.to_vec(), until, greet).await.unwrap(), b'k');
+        assert_eq!(reach(ips.to_vec(), until, plain, greet).await.unwrap().0, b'k');
     }
 
     #[tokio::test]
