@@ -3,9 +3,12 @@
 //! One contact is preferred, so that the requests of a client stay together. It loses the preference when it
 //! is silent, gives a hint, sends a wrong reply or disconnects. The next contact of a shuffled list takes its
 //! place. After a wrong reply or a broken connection, the client avoids a contact for a while.
+//!
+//! If some contacts are distant, the ranking chooses the first contact of each request instead.
 
 use smr_wire::Timestamp;
 use smr_wire::client::ProofKind;
+use smr_wire::reply_keys::CertifiedKeys;
 
 use super::event::ContactId;
 use crate::chance::Chance;
@@ -41,6 +44,15 @@ struct Contact {
     form: Form,
     /// Whether it relies on the client to check the signatures of replies.
     hears_doubts: bool,
+    cosigning: Cosigning,
+}
+
+/// Whether a channel carries cosigned replies.
+#[derive(Clone, Debug)]
+enum Cosigning {
+    No,
+    /// With the keys of the last certificate on it.
+    Yes(Option<CertifiedKeys>),
 }
 
 /// The form in which a contact takes commands.
@@ -125,14 +137,32 @@ impl Contacts {
 
     /// A connected contact; the preferred one if possible.
     pub(super) fn connected_one(&self) -> Option<ContactId> {
-        let around =
-            (0..self.order.len()).map(|step| &self.order[(self.preferred + step) % self.order.len()]);
-        around.into_iter().find(|contact| contact.link == Link::Up).map(|contact| contact.id)
+        self.ids().find(|id| self.link(*id) == Link::Up)
+    }
+
+    /// All contacts, from the preferred one on.
+    pub(super) fn ids(&self) -> impl Iterator<Item = ContactId> {
+        (0..self.order.len()).map(|step| self.order[(self.preferred + step) % self.order.len()].id)
+    }
+
+    pub(super) fn prefer(&mut self, id: ContactId) {
+        self.preferred = self.position(id).unwrap_or(self.preferred);
+    }
+
+    /// The time until which the client avoids `id`.
+    pub(super) fn free_from(&self, id: ContactId) -> Timestamp {
+        self.position(id).map_or(Timestamp(0), |at| self.order[at].free_from)
+    }
+
+    /// Notes that the client has closed a channel that it did not need.
+    pub(super) fn closed(&mut self, id: ContactId) {
+        self.with(id, |contact| contact.link = Link::Down);
     }
 
     pub(super) fn connecting(&mut self, id: ContactId) {
         self.with(id, |contact| {
             (contact.link, contact.form, contact.hears_doubts) = (Link::Connecting, Form::Plain, false);
+            contact.cosigning = Cosigning::No;
         });
     }
 
@@ -151,6 +181,27 @@ impl Contacts {
     /// Whether `id` sends a reply again if its signature is wrong.
     pub(super) fn hears_doubts(&self, id: ContactId) -> bool {
         self.position(id).is_some_and(|at| self.order[at].hears_doubts)
+    }
+
+    pub(super) fn will_cosign(&mut self, id: ContactId) {
+        self.with(id, |contact| contact.cosigning = Cosigning::Yes(None));
+    }
+
+    pub(super) fn cosigns(&self, id: ContactId) -> bool {
+        self.position(id).is_some_and(|at| matches!(self.order[at].cosigning, Cosigning::Yes(_)))
+    }
+
+    pub(super) fn set_reply_keys(&mut self, id: ContactId, keys: CertifiedKeys) {
+        self.with(id, |contact| contact.cosigning = Cosigning::Yes(Some(keys)));
+    }
+
+    pub(super) fn reply_keys(&self, id: ContactId) -> Option<&CertifiedKeys> {
+        let Cosigning::Yes(keys) = &self.order[self.position(id)?].cosigning else { return None };
+        keys.as_ref()
+    }
+
+    pub(super) fn have_reply_keys(&self) -> bool {
+        self.order.iter().any(|contact| matches!(contact.cosigning, Cosigning::Yes(Some(_))))
     }
 
     pub(super) fn form(&self, id: ContactId) -> Form {
@@ -274,6 +325,7 @@ impl Contact {
             proof: ProofKind::Certified,
             form: Form::Plain,
             hears_doubts: false,
+            cosigning: Cosigning::No,
         }
     }
 

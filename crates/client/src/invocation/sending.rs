@@ -19,6 +19,8 @@ impl Invocation {
 
     pub(super) fn set_contacts(&mut self, ids: &[ContactId]) {
         let gone = self.contacts.set(ids, &self.config, &mut self.chance);
+        self.ranking.set(&self.contacts);
+        self.background_dials.retain(|contact| !gone.contains(contact));
         for exchange in self.exchanges.values_mut() {
             let lost = exchange.contact.is_some_and(|contact| gone.contains(&contact));
             if lost || exchange.held == Held::No {
@@ -37,6 +39,8 @@ impl Invocation {
                 return;
             }
         }
+        self.background_dials.remove(&contact);
+        self.ranking.used(self.clock, contact);
         // All requests that wait for any channel take the first one that is up.
         for id in self.exchanges_that(|exchange| exchange.held == Held::Soon) {
             self.send(id, contact);
@@ -60,10 +64,13 @@ impl Invocation {
 
     pub(super) fn disconnected(&mut self, contact: ContactId, why: String) {
         if self.contacts.link(contact) != Link::Down {
-            self.last = Some(Trouble::Channel(why.clone()));
+            self.ranking.failed(self.clock, contact);
             self.contacts.broke(self.clock, contact, &self.config, &mut self.chance);
             self.take_back(contact);
-            self.effects.push(Effect::Report(Report::Lost { contact, why }));
+            if !self.background_dials.remove(&contact) {
+                self.last = Some(Trouble::Channel(why.clone()));
+                self.effects.push(Effect::Report(Report::Lost { contact, why }));
+            }
         }
     }
 
@@ -86,9 +93,12 @@ impl Invocation {
             };
             let last = exchange.contact;
             if let (Some(contact), Held::Soon | Held::Yes) = (last, exchange.held) {
+                if exchange.held == Held::Yes && exchange.sends == 1 {
+                    self.ranking.missed(clock, contact, exchange.sent_at, &self.contacts);
+                }
                 self.silent(contact);
             }
-            match self.contacts.choose(self.clock, last) {
+            match self.choose(last) {
                 Choice::Later(at) => {
                     if let Some(exchange) = self.exchanges.get_mut(&id) {
                         (exchange.held, exchange.due) = (Held::No, at);
@@ -113,6 +123,8 @@ impl Invocation {
     }
 
     fn hand_over(&mut self, id: u64, contact: ContactId) {
+        self.background_dials.remove(&contact);
+        self.ranking.used(self.clock, contact);
         let link = self.contacts.link(contact);
         if link == Link::Up {
             self.send(id, contact);
@@ -146,7 +158,9 @@ impl Invocation {
         let exchanges = self.exchanges.values().map(|exchange| exchange.due);
         let waiting = self.waiting.front().map(|call| call.caller.deadline);
         let asked = self.deadlines.first().map(|(at, _)| *at);
-        let next = exchanges.chain(waiting).chain(asked).min().filter(|at| *at < Timestamp(u64::MAX));
+        let dial = self.ranking.due(self.clock, &self.contacts);
+        let next =
+            exchanges.chain(waiting).chain(asked).chain(dial).min().filter(|at| *at < Timestamp(u64::MAX));
         if let Some(at) = next
             && self.armed.is_none_or(|armed| at < armed)
         {

@@ -14,7 +14,7 @@
 
 #![allow(dead_code, reason = "the tests of two crates use a part of it each")]
 
-mod delay;
+pub(crate) mod delay;
 mod dockerd;
 pub(crate) mod images;
 mod names;
