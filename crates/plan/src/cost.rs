@@ -58,7 +58,7 @@ pub struct Demand {
 impl ProgramCost {
     /// So many `readers` share the reads. `None` if reads go through the log.
     #[must_use]
-    pub fn demand(&self, readers: Option<u16>) -> Demand {
+    pub fn demand(&self, readers: Option<f64>) -> Demand {
         Demand::of(self.verbs.values(), readers)
     }
 
@@ -74,9 +74,16 @@ impl ProgramCost {
     }
 }
 
-/// Whether one replica answers the reads of a program whose results are confirmed.
-pub(crate) fn allows_snapshots(against: FaultModel, ordered_reads: Option<u64>) -> bool {
-    against == FaultModel::Crash && ordered_reads != Some(1)
+/// How many reads of a confirmed program `running` replicas answer while each executes one. A read needs one
+/// replica against crashes, and otherwise 2f+1. `None` if reads go through the log.
+pub(crate) fn readers(
+    against: FaultModel,
+    faults: u16,
+    running: u16,
+    ordered_reads: Option<u64>,
+) -> Option<f64> {
+    let needed = if against == FaultModel::Crash { 1 } else { 2 * faults + 1 };
+    (running >= needed && ordered_reads != Some(1)).then(|| f64::from(running) / f64::from(needed))
 }
 
 /// Whether a cost may have a verb of this name.
@@ -86,15 +93,15 @@ pub fn is_verb(name: &str) -> bool {
 }
 
 impl Demand {
-    pub(crate) fn of<'a>(verbs: impl Iterator<Item = &'a VerbCost> + Clone, readers: Option<u16>) -> Demand {
+    pub(crate) fn of<'a>(verbs: impl Iterator<Item = &'a VerbCost> + Clone, readers: Option<f64>) -> Demand {
         let weights: f64 = verbs.clone().map(|verb| f64::from(verb.weight)).sum();
         let mut sum = Demand::default();
         for verb in verbs {
             let (part_ms, sharing) = match readers.filter(|_| verb.reads_only) {
                 Some(readers) => (&mut sum.reads_ms, readers),
-                None => (&mut sum.log_ms, 1),
+                None => (&mut sum.log_ms, 1.0),
             };
-            let share = f64::from(verb.weight) / weights.max(1.0) / f64::from(sharing);
+            let share = f64::from(verb.weight) / weights.max(1.0) / sharing;
             *part_ms += share * verb.processor_ns as f64 / 1e6;
             sum.idle_ms += share * verb.idle_ns as f64 / 1e6;
             sum.executed += share;

@@ -1,7 +1,7 @@
 //! The time from a command to its answer, as a walk over one-way delays.
 //!
 //! ```text
-//!   client --> contact --> proposer --> rounds of votes --> signature shares --> contact --> client
+//!   client --> contact --> proposer --> rounds of votes --> reply signatures --> contact --> client
 //!                              ^               | once, under `confirm`
 //!                              \----results----/
 //! ```
@@ -15,8 +15,10 @@ use smr_consensus::profile::Profile;
 use smr_wire::client::FaultModel;
 
 use crate::Estimate;
+use crate::distance::IN_REGION_MS;
 
 mod failover;
+mod primary;
 
 /// Replicas and their distances. Replica 0 is the primary.
 #[derive(Clone, Debug)]
@@ -62,12 +64,11 @@ const OPEN_SLOTS_MAX: f64 = 8.0;
 /// hardly falls with their number.
 const SLOT_WAIT: f64 = 0.35;
 
-/// The most that a contact which is near enough to be kept costs beyond a quick one. Fitted.
-const DETOUR_MS_MAX: f64 = 20.0;
+/// Clients stay with any contact within this round trip, as in `smr_client`.
+const NEAR_MS: f64 = 5.0;
 
-/// A backup that waits for shares answers a round trip later, so it may cost more than that and still be
-/// near. Clients keep one that answers within this time. Fitted.
-const SIGNED_NEAR_MS: f64 = 80.0;
+/// Clients keep a contact that takes this share longer than the quickest, as in `smr_client`.
+const TOLERATED: f64 = 0.25;
 
 /// The largest window that was measured to gain anything.
 const WINDOW_SLOTS_MAX: u64 = 64;
@@ -75,10 +76,9 @@ const WINDOW_SLOTS_MAX: u64 = 64;
 impl Group {
     /// The median of writes, over many clients with these one-way delays to the replicas.
     ///
-    /// A client takes a contact at random, and keeps it unless it connects or answers late. So clients spread
-    /// evenly over near replicas, and try at least one more after a distant one. A single client may be
-    /// slower. If all but one replica are very far away, clients try more often, and the result is too high:
-    /// it would otherwise fall with a delay.
+    /// Clients spread over their nearest contacts, and leave them only for a much quicker one. The way
+    /// through the nearest exceeds the quickest way by at most two round trips to it. The result has that
+    /// bound, since the time of the nearest contact itself could fall with a delay.
     #[must_use]
     pub fn median_ms(&self, client_delays_ms: &[f64], pace: &Pace) -> Estimate {
         let mut times_ms = match self.proposers() {
@@ -86,12 +86,11 @@ impl Group {
             Proposers::InTurn => self.in_turn_ms(pace),
         };
         times_ms.iter_mut().zip(client_delays_ms).for_each(|(time_ms, delay_ms)| *time_ms += 2.0 * delay_ms);
-        // The quicker of two random contacts is among the quickest three tenths for half of the clients.
-        let second_try_ms = earliest(((3 * self.size() + 5) / 10).max(1), &mut times_ms);
-        let near_ms = earliest(self.size().div_ceil(5), &mut times_ms) + DETOUR_MS_MAX;
-        let near_ms =
-            if self.protocol.model == FaultModel::Crash { near_ms } else { near_ms.max(SIGNED_NEAR_MS) };
-        let expected_ms = median(&mut times_ms).min(near_ms.max(second_try_ms)) + pace.local_ms;
+        let quickest_ms = earliest(1, &mut times_ms);
+        let nearest_ms = 2.0 * client_delays_ms.iter().copied().fold(f64::INFINITY, f64::min);
+        let detour_ms =
+            (2.0 * nearest_ms.max(IN_REGION_MS)).min((TOLERATED * quickest_ms).max(2.0 * NEAR_MS));
+        let expected_ms = median(&mut times_ms).min(quickest_ms + detour_ms) + pace.local_ms;
         let is_simple = self.proposers() == Proposers::Primary && self.rounds() == 1;
         let high = expected_ms * if is_simple { 1.5 } else { 1.7 };
         Estimate { low: expected_ms / 2.0, expected: expected_ms, high }
@@ -163,8 +162,8 @@ impl Group {
         if pace.answering == Answering::AtOnce { 0.0 } else { self.gathered_ms(proposer, executed_ms) }
     }
 
-    /// When `contact` can reply, if the replicas execute a slot at these times. Distant replicas all sign, so
-    /// the shares are there once n-f agree.
+    /// When `contact` can reply, if the replicas execute a slot at these times. Each one signs with its reply
+    /// key, and the contact waits until n-f agree.
     fn reply_ms(&self, contact: usize, executed_ms: &[f64]) -> f64 {
         if self.protocol.model == FaultModel::Crash {
             return executed_ms[contact];

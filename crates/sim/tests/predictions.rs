@@ -21,7 +21,7 @@ const SECOND_US: u64 = 1_000_000;
 /// Each one chooses its own contact.
 const CLIENTS: usize = 48;
 
-// Only `SIGNED_NEAR_MS` in the formula of the median was fitted to these three. Fit on others.
+// No constant in the formula of the median was fitted to these three. Fit on others.
 const EUROPE: Geography = Geography {
     replicas: &["zurich", "milan", "warsaw", "london", "oslo", "paris", "berlin"],
     clients: "milan",
@@ -49,16 +49,10 @@ fn the_median_under_load_is_predicted_for_each_protocol() {
 
 #[test]
 #[ignore = "takes two minutes; .ci/full runs it"]
-fn extended_the_median_is_predicted_on_three_geographies_except_with_five_replicas_across_continents() {
+fn extended_the_median_is_predicted_on_three_geographies() {
     let cases = cases(&[EUROPE, AMERICA, WORLD], &[1, 2]);
     let missed: Vec<String> = cases.iter().flat_map(|case| case.missed_medians(&[0, 200])).collect();
-    // These clients try so many contacts that most find the nearest one. docs/performance.md has the figures.
-    let known = [
-        "paxos, f = 2, clients in london, 0/s: too high",
-        "minbft, f = 2, clients in london, 0/s: too high",
-        "minbft, f = 2, clients in london, 200/s: too high",
-    ];
-    assert_eq!(missed, known);
+    assert_eq!(missed, [""; 0]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use smr_text::units::MIB;
 
 use super::sites::{Sites, failures_per_year, repair_ms};
 use super::{Facts, confirmation};
-use crate::cost::{Source, allows_snapshots};
+use crate::cost::{Source, readers};
 use crate::description::{Description, FaultModel};
 use crate::place::{Cores, PlaceName};
 use crate::wishes::{BILLION, Hazard, REJUVENATION_MS, Wish, Wishes};
@@ -326,8 +326,9 @@ impl<'a> Model<'a> {
         let loaded = self.facts.calibration.cost().filter(|cost| cost.source == Source::Commands);
         let readers = || {
             let is_confirmed = confirmation::answering(self.description) == Answering::Confirmed;
-            (is_confirmed && allows_snapshots(shape.against, self.setting("ordered_reads")))
-                .then(|| shape.protocol.replicas(shape.faults) - shape.faults)
+            let running = shape.protocol.replicas(shape.faults) - shape.faults;
+            readers(shape.against, shape.faults, running, self.setting("ordered_reads"))
+                .filter(|_| is_confirmed)
         };
         let demand = loaded.map(|cost| cost.demand(readers()));
         let loaded_ms = demand.map_or(f64::INFINITY, |it| it.processor_ms() + it.idle_ms);

@@ -13,7 +13,7 @@ use super::Facts;
 use super::forecast::{CORES, CORES_ASSUMED, Model, Shape, UTILISATION_MAX};
 use super::sites::Sites;
 use crate::blueprint::Blueprint;
-use crate::cost::{Demand, ProgramCost, Source, VerbCost, allows_snapshots};
+use crate::cost::{Demand, ProgramCost, Source, VerbCost, readers};
 use crate::description::{Application, Description};
 
 /// More cores are not proposed once a replica reaches this share of the most that it ever can.
@@ -30,7 +30,7 @@ pub(super) struct Capacity<'a> {
     shape: Shape,
     spread: Vec<usize>,
     basis: Basis<'a>,
-    readers: Option<u16>,
+    readers: Option<f64>,
     /// The most cores that the commands of the log can use. Reads have as many of their own.
     program_cores: f64,
 }
@@ -150,9 +150,9 @@ impl Blueprint {
     }
 
     /// The replicas that share the reads while f are down. On one machine, the others get their cores.
-    fn readers(&self, ordered_reads: Option<u64>) -> Option<u16> {
-        let has_snapshots = self.confirms() && allows_snapshots(self.against, ordered_reads);
-        has_snapshots.then(|| if self.is_trial() { self.replicas } else { self.replicas - self.faults })
+    fn readers(&self, ordered_reads: Option<u64>) -> Option<f64> {
+        let running = if self.is_trial() { self.replicas } else { self.replicas - self.faults };
+        readers(self.against, self.faults, running, ordered_reads).filter(|_| self.confirms())
     }
 }
 
@@ -212,7 +212,7 @@ impl<'a> Basis<'a> {
         Demand { log_ms: factor * tried.log_ms, reads_ms: factor * tried.reads_ms, ..tried }
     }
 
-    pub(super) fn demand(self, readers: Option<u16>) -> Demand {
+    pub(super) fn demand(self, readers: Option<f64>) -> Demand {
         match self {
             Basis::Measured(cost) => self.in_service(cost.demand(readers)),
             Basis::Mean { ms } | Basis::Usual(Language { command_ms: ms, .. }) => Demand::uniform(ms),
@@ -312,6 +312,13 @@ mod tests {
                 .map(|rate| whole((rate.expected / verbs["put"].expected).round()))
         });
         assert_eq!(gains, [[3, 2], [1, 1], [1, 1]]);
+    }
+
+    #[test]
+    fn a_byzantine_read_runs_on_three_of_four_replicas() {
+        let (_, it) = with_facts(GO, "faults = 1\nagainst = 'byzantine'", measured(Source::Commands, 9000));
+        let [get, put] = ["get", "put"].map(|verb| it.throughput_by_verb_per_s[verb].expected);
+        assert!((1.3..1.34).contains(&(get / put)), "{get}, {put}");
     }
 
     #[test]
