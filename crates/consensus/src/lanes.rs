@@ -241,11 +241,12 @@ impl Lanes {
     }
 
     /// The last slot with a batch here. Whatever was decided with a vote of this replica lies at or below it:
-    /// the beginning of a view covers the decisions of earlier ones. `None` until the view has begun.
-    pub fn last_proposed(&self) -> Option<Slot> {
+    /// the beginning of a view covers the decisions of earlier ones. `None` until the view has begun, and
+    /// after a seal, since the next configuration may then begin without a further vote.
+    pub fn read_index(&self) -> Option<Slot> {
         let open = self.state.ledger.window.iter().filter(|(_, place)| place.stands(self.state.view));
         let last = open.map(|(slot, _)| slot).fold(self.decided().max(self.beginning.bound()), Slot::max);
-        self.state.installed.then_some(last)
+        (self.state.installed && self.state.local.votes).then_some(last)
     }
 
     /// The proposer of `slot` in the current view.

@@ -38,6 +38,7 @@ mod outline;
 mod repair;
 mod resume;
 mod view_change;
+mod withheld;
 
 use std::collections::BTreeMap;
 
@@ -76,6 +77,7 @@ pub struct Pbft {
     /// The last slot that this replica proposed in it.
     proposed: Slot,
     changes: BTreeMap<ReplicaId, ViewChange>,
+    withheld: withheld::Withheld,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -132,8 +134,17 @@ impl Pbft {
             new_view: None,
             proposed: Slot(0),
             changes: BTreeMap::new(),
+            withheld: withheld::Withheld::default(),
             state: EngineState::new(local, config),
         }
+    }
+
+    /// The last slot that a commit vote of this replica may have decided. The beginning of a view covers the
+    /// decisions of earlier ones, and a restart restores both. `None` until the view has begun.
+    pub fn read_index(&self) -> Option<Slot> {
+        let voted = self.state.ledger.window.iter().filter(|(_, it)| it.commit_sent == Some(self.state.view));
+        let last = voted.map(|(slot, _)| slot).fold(self.decided().max(self.beginning.bound()), Slot::max);
+        (self.state.installed && self.state.local.votes).then_some(last)
     }
 
     fn is_primary(&self) -> bool {
@@ -213,6 +224,7 @@ impl VotingEngine for Pbft {
     fn act(&mut self) {
         self.advance();
         self.propose();
+        self.fetch_withheld();
     }
 
     fn leave(&mut self, to: View) {

@@ -282,6 +282,15 @@ impl Engine {
         self.name
     }
 
+    /// A slot at or above all that were decided with a vote of this replica, if the engine knows one.
+    pub fn read_index(&self) -> Option<Slot> {
+        match &self.inner {
+            Inner::Lanes(lanes) => lanes.read_index(),
+            Inner::Pbft(pbft) => pbft.read_index(),
+            Inner::Solo(_) => None,
+        }
+    }
+
     /// The inner value, if the protocol is one of `lanes`.
     pub fn lanes(&self) -> Option<&lanes::Lanes> {
         match &self.inner {
@@ -311,6 +320,7 @@ fn narrow_event<N>(
         EngineEvent::ExtendLog => EngineEvent::ExtendLog,
         EngineEvent::Hurry(hurries) => EngineEvent::Hurry(hurries),
         EngineEvent::Resign => EngineEvent::Resign,
+        EngineEvent::Prefer(primary) => EngineEvent::Prefer(primary),
         EngineEvent::Absent(peer, absence) => EngineEvent::Absent(peer, absence),
         EngineEvent::Tune(tuning) => EngineEvent::Tune(tuning),
         EngineEvent::ProposeAhead => EngineEvent::ProposeAhead,

@@ -38,6 +38,10 @@ impl<M> Verified<M> {
         self.from
     }
 
+    pub fn message(&self) -> &M {
+        &self.message
+    }
+
     pub fn into_parts(self) -> (ReplicaId, M) {
         (self.from, self.message)
     }

@@ -63,6 +63,7 @@ impl Pbft {
         signature: Signature,
     ) {
         let Ballot { view, slot, .. } = ballot;
+        self.withheld.note_proposal(slot);
         let is_open = self.state.ledger.window.contains(slot);
         if !self.state.installed || view != self.state.view || !is_open {
             return;

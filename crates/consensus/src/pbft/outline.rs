@@ -49,7 +49,7 @@ impl Pbft {
     pub fn outline(&self) -> Outline {
         // All fields are named, so a new field does not compile until it is added here or left out on
         // purpose.
-        let Pbft { state, beginning, new_view: _, proposed, changes } = self;
+        let Pbft { state, beginning, new_view: _, proposed, changes, withheld: _ } = self;
         Outline {
             state: state.outline(SlotState::outline, |certificate| certificate.ballot),
             beginning: beginning.clone(),

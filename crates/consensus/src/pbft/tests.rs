@@ -18,6 +18,7 @@ use crate::quorum::{Ballot, Phase};
 use crate::verified::{Rules, Verified};
 use crate::view_change_votes::ViewChangeVote;
 
+mod reads;
 mod views;
 mod voting;
 
@@ -289,6 +290,31 @@ fn a_primary_that_is_about_to_end_is_replaced_at_once() {
         let status = replica.status();
         assert!(status.view == View(1) && status.installed && !status.awaits_view);
     }
+}
+
+#[test]
+fn a_primary_that_all_but_f_prefer_takes_over_with_the_same_timeouts() {
+    let mut net = Net::new(Config::default());
+    for (me, view) in [(0, View(0)), (1, View(0)), (3, View(3))] {
+        net.step(ReplicaId(me), EngineEvent::Prefer(ReplicaId(3)));
+        net.deliver_all();
+        for replica in &net.replicas {
+            let status = replica.status();
+            assert_eq!((status.view, status.awaits_view, replica.state.backoff.scale(1)), (view, false, 1));
+        }
+    }
+}
+
+#[test]
+fn a_consent_that_reaches_one_replica_leaves_no_lone_vote() {
+    let mut net = Net::new(Config::default());
+    net.cut = vec![ReplicaId(3)];
+    (0..2).for_each(|me| net.step(ReplicaId(me), EngineEvent::Prefer(ReplicaId(2))));
+    net.deliver_all();
+    let consent = SyncMessage::Consents(crate::consents::Consents::sign(&local(3), View(2)));
+    net.deliver(ReplicaId(3), ReplicaId(0), &consent.into());
+    net.deliver_all();
+    assert!(net.replicas[..3].iter().all(|it| it.status().view == View(2) && !it.status().awaits_view));
 }
 
 #[test]
