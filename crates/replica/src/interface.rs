@@ -4,6 +4,7 @@ pub mod effect;
 pub mod ended;
 pub mod gate;
 pub mod message;
+pub mod reads;
 pub mod status;
 pub mod swap;
 pub mod vitals;

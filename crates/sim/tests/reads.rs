@@ -2,7 +2,7 @@
 
 use smr_consensus::ProtocolName::{self, Mencius, Minbft, Paxos, Pbft};
 use smr_replica::{Config, Right, Rights, Version};
-use smr_sim::clients::NEVER;
+use smr_sim::clients::{Kind, NEVER};
 use smr_sim::history::Ask;
 use smr_sim::network::Weather;
 use smr_sim::trace::Trace;
@@ -12,10 +12,14 @@ use smr_sim::world::{Setting, World};
 pub(crate) const SECOND_US: u64 = 1_000_000;
 
 /// A service with a value at `k`. Each of three clients has a session, and the contact of its number.
-fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
+pub(crate) fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
+    service_with(protocol, version, |setting| change(&mut setting.config))
+}
+
+fn service_with(protocol: ProtocolName, version: Version, change: impl Fn(&mut Setting)) -> World {
     let mut setting = Setting { version, commands: 0, durable: true, ..Setting::calm(protocol) };
     setting.client_config = smr_client::Config::default();
-    change(&mut setting.config);
+    change(&mut setting);
     let mut world = World::new(setting, 1, Trace::off());
     pass(&mut world, 2 * SECOND_US);
     assert_eq!(world.status(0).version, version);
@@ -52,13 +56,13 @@ pub(crate) fn answer(world: &mut World, asked: usize) -> String {
     }
 }
 
-fn call(world: &mut World, client: usize, command: &str) -> String {
+pub(crate) fn call(world: &mut World, client: usize, command: &str) -> String {
     let asked = ask(world, client, command);
     answer(world, asked)
 }
 
 /// Whether the read of each client takes a slot.
-fn take_slots(world: &mut World) -> [bool; 3] {
+pub(crate) fn take_slots(world: &mut World) -> [bool; 3] {
     [0, 1, 2].map(|client| {
         let before = world.observer().last_command();
         assert_eq!(call(world, client, "get k"), "24");
@@ -74,9 +78,12 @@ fn a_read_takes_no_slot_where_machines_do_not_lie() {
 }
 
 #[test]
-fn a_read_takes_a_slot_if_its_reply_is_signed_or_a_replica_may_not_know_the_query() {
+fn a_read_takes_a_slot_if_the_service_key_signs_it_or_a_replica_may_not_know_the_query() {
     for protocol in [Pbft, Minbft] {
-        assert_eq!(take_slots(&mut service(protocol, Version::LATEST, |_| ())), [true; 3], "{protocol}");
+        let mut released =
+            service_with(protocol, Version::LATEST, |it| it.client_kinds = vec![Kind::Released]);
+        assert_eq!(take_slots(&mut released), [true; 3], "{protocol}");
+        assert_eq!(take_slots(&mut service(protocol, Version::V0_3_0, |_| ())), [true; 3], "{protocol}");
     }
     let certified = |config: &mut Config| config.certified_replies = 1;
     assert_eq!(take_slots(&mut service(Paxos, Version::LATEST, certified)), [true; 3]);
@@ -122,7 +129,7 @@ fn a_read_that_fails_takes_no_other_request_to_the_log() {
 
 #[test]
 fn a_read_sees_the_write_that_another_contact_has_just_answered() {
-    for protocol in [Paxos, Mencius] {
+    for protocol in [Paxos, Mencius, Pbft, Minbft] {
         // An application that takes a checkpoint is not at rest, so a read would go through the log then.
         let mut world = service(protocol, Version::LATEST, |config| {
             (config.checkpoint_slots, config.consensus.log_slots_max) = (1_000, 2_000);
@@ -141,7 +148,7 @@ fn a_read_sees_the_write_that_another_contact_has_just_answered() {
 
 #[test]
 fn a_contact_that_is_cut_off_answers_no_read_until_it_has_caught_up() {
-    for (protocol, alone) in [(Paxos, 0), (Paxos, 1), (Mencius, 0)] {
+    for (protocol, alone) in [(Paxos, 0), (Paxos, 1), (Mencius, 0), (Pbft, 1), (Minbft, 1)] {
         let mut world = service(protocol, Version::LATEST, |_| ());
         // Clients are numbered after the replicas.
         world.schedule(world.now_us(), Fault::Cut([alone, world.size() + alone].into()));

@@ -1,8 +1,9 @@
-//! Reads of an atomic application, which one replica runs on the state after a confirmed slot.
+//! Reads of an atomic application, which run on the state after a confirmed slot.
 
 use smr_consensus::ProtocolName::{self, Mencius, Paxos, Pbft};
 use smr_replica::Version;
 use smr_sim::check::transfers::check_transfers;
+use smr_sim::clients::Kind;
 use smr_sim::history::{Ask, BankOp};
 use smr_sim::trace::Trace;
 use smr_sim::transfers::TRANSFERS;
@@ -12,7 +13,7 @@ use smr_sim::world::{Setting, World};
 use crate::reads::{SECOND_US, answer, pass};
 
 /// Each of three clients has a session, and the contact of its number.
-fn service(protocol: ProtocolName, seed: u64, change: fn(&mut Setting)) -> World {
+pub(crate) fn service(protocol: ProtocolName, seed: u64, change: fn(&mut Setting)) -> World {
     let (application, version) = (TRANSFERS.into(), Version::LATEST);
     let mut setting = Setting { application, version, commands: 0, durable: true, ..Setting::calm(protocol) };
     (setting.client_config, setting.config.confirm) = (smr_client::Config::default(), 1);
@@ -26,18 +27,18 @@ fn service(protocol: ProtocolName, seed: u64, change: fn(&mut Setting)) -> World
     world
 }
 
-fn ask(world: &mut World, client: usize, command: &str) -> usize {
+pub(crate) fn ask(world: &mut World, client: usize, command: &str) -> usize {
     world.ask(client, Ask::Bank(BankOp::Neutral(command.into())));
     world.clients().history().len() - 1
 }
 
-fn call(world: &mut World, client: usize, command: &str) -> String {
+pub(crate) fn call(world: &mut World, client: usize, command: &str) -> String {
     let asked = ask(world, client, command);
     answer(world, asked)
 }
 
 /// Reads for a second. Returns the number of slots meanwhile, and whether one of them had a command.
-fn read_often(mut world: World) -> (u64, bool) {
+pub(crate) fn read_often(mut world: World) -> (u64, bool) {
     let (slots, command) = (world.observer().slots(), world.observer().last_command());
     let end_us = world.now_us() + SECOND_US;
     while world.now_us() < end_us {
@@ -53,8 +54,8 @@ fn reads_take_only_the_slots_that_keep_the_time_current() {
 }
 
 #[test]
-fn reads_go_through_the_log_if_machines_may_lie_or_a_setting_says_so() {
-    assert!(read_often(service(Pbft, 1, |_| ())).1);
+fn reads_go_through_the_log_if_the_service_key_signs_them_or_a_setting_says_so() {
+    assert!(read_often(service(Pbft, 1, |it| it.client_kinds = vec![Kind::Released])).1);
     assert!(read_often(service(Paxos, 1, |it| it.config.confirm = 0)).1);
     assert!(read_often(service(Paxos, 1, |it| it.config.ordered_reads = 1)).1);
 }
@@ -89,7 +90,7 @@ fn a_read_waits_outside_of_the_log_for_a_quorum_and_for_a_new_primary() {
 }
 
 /// Each client repeats its command, and one of them writes. Replicas need different times for a slot.
-fn read_beside_writes(protocol: ProtocolName, seed: u64, faults: &[Fault]) {
+pub(crate) fn read_beside_writes(protocol: ProtocolName, seed: u64, faults: &[Fault]) {
     let mut world = service(protocol, seed, |it| it.execution_us_max = 20_000);
     for (fault, number) in faults.iter().zip(1..) {
         world.schedule(world.now_us() + number * SECOND_US / 2, fault.clone());

@@ -92,6 +92,10 @@ impl Applications {
         self.names().any(|known| known == name)
     }
 
+    pub(crate) fn is_builtin(&self, name: &str) -> bool {
+        self.commands(name) == Commands::Finite
+    }
+
     pub(crate) fn commands(&self, name: &str) -> Commands {
         self.known
             .iter()

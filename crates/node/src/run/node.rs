@@ -135,6 +135,7 @@ impl Node {
         runtime.local.change(|local| *local = parts.local);
         let results = runtime.sources.results.clone();
         let threads = applications.threads.as_ref().map_or(workers, |threads| threads.at_start);
+        let is_builtin = applications.is_builtin(&genesis.application);
         let execution = Execution::start(runtime.clone(), applications, threads)?;
         let (alarm, raised) = Alarm::new();
         let jobs = Jobs::start(workers, &alarm).map_err(StartError::Threads)?;
@@ -164,7 +165,10 @@ impl Node {
         let verifier = runtime.verifier.clone();
         let replica =
             Replica::resume(genesis, me, identity.secrets(), runtime.own.incarnations, verifier, found)?;
-        let replica = replica.running(parts.running);
+        let mut replica = replica.running(parts.running);
+        if is_builtin {
+            replica.set_builtin();
+        }
         let event_loop = EventLoop {
             readers: readers::Readers::new(runtime.clone()),
             #[cfg(feature = "misbehave")]

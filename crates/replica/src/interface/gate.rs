@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use crate::interface::effect::Effect;
+use crate::interface::message::{Message, PeerMessage};
 
 /// A queue of effects that leave the machine or reach the application. Each waits for the promises before it.
 #[derive(Debug, Default)]
@@ -54,6 +55,10 @@ impl Gate {
 /// Whether an effect must wait: it sends a message, sets the configuration of later messages, or reaches the
 /// application.
 fn counts(effect: &Effect) -> bool {
+    // It promises nothing. Held back, it would make the peers look late.
+    if let Effect::Send { message: Message::Peer(PeerMessage::Reads(_)), .. } = effect {
+        return false;
+    }
     let leaves = matches!(
         effect,
         Effect::Send { .. }

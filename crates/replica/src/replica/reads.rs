@@ -1,35 +1,38 @@
-//! Answers reads without a slot, and so without a disk, if machines do not lie.
+//! Answers reads without a slot, and so without a disk.
 //!
 //! ```text
-//!   reads arrive --ReadQuery--> all --ReadIndex: my last proposed slot--> a quorum has answered
-//!     --> execution has reached the highest of these slots --> the application reads --> replies
+//!   machines crash:   queries: the index of a quorum --\                      /--> the client
+//!                                                       at rest, or snapshots
+//!   machines may lie: gathering --> signing: own index /                      \--> signing --> gathering
 //! ```
-//!
-//! A quorum has voted for each command whose client had its answer before the read arrived. That quorum and
-//! the one that answers have a replica in common, so the state contains the command. No clock is involved.
-//! One query serves all reads that have arrived since the last one.
 //!
 //! If anything is unusual, a read goes through the log like any other command: while the view or the
 //! configuration changes, if too few replicas answer in time, or if the application is not at rest. An
 //! atomic application need not be at rest, and its reads wait in most of these cases; see [`snapshots`].
-//!
-//! Source: the read index of Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.4. Here each
-//! contact asks a quorum itself, so it works without a primary.
 
+mod gathering;
+mod queries;
+mod repeats;
+mod routing;
+mod signing;
 mod snapshots;
-
-use std::collections::BTreeSet;
+mod tally;
 
 use smr_app::HostCommand;
-use smr_consensus::{Entry, EntryBody};
-use smr_crypto::Digest;
+use smr_consensus::{Entry, EntryBody, ProtocolName};
 use smr_wire::client::{CommandId, FaultModel};
-use smr_wire::{ConfigurationNumber, Hint, Outcome, ReplicaId, Reply, ReplyProof, Request, Slot};
+use smr_wire::frames::Accepts;
+use smr_wire::{ConfigurationNumber, Hint, Outcome, Reply, ReplyProof, Request, Slot};
 
+use self::gathering::Gathering;
+use self::queries::Queries;
+use self::repeats::Repeats;
+use self::signing::Signing;
 use self::snapshots::Snapshots;
+use self::tally::Own;
 use super::Replica;
 use crate::interface::effect::{Effect, ReadSource};
-use crate::interface::message::PeerMessage;
+use crate::interface::reads::Asker;
 use crate::parameters::version::Version;
 use crate::replies::waiting::ConnectionId;
 use crate::state::sessions::Key;
@@ -41,34 +44,29 @@ const READ_BYTES_MAX: u32 = 4 << 10;
 /// Only commands in the log keep a session active. So a read goes there if less than this is left, in ms.
 const ACTIVE_MS_MIN: u64 = ACTIVE_MS / 2;
 
-/// Requests that wait for a quorum or for execution. Their commands are in [`Replica::waiting`], whose limit
-/// holds for them too.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reading {
-    /// Requests that came after the last query.
-    next: Vec<Read>,
-    /// Queries in their order. Only the last one may lack a quorum.
-    rounds: Vec<Round>,
+    queries: Queries,
+    gathering: Gathering,
+    signing: Signing,
+    repeats: Repeats,
     snapshots: Snapshots,
+    /// See [`Replica::set_builtin`].
+    is_builtin: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Read {
-    connection: ConnectionId,
+    asker: Asker,
     entry: Entry,
     source: ReadSource,
 }
 
-/// A query, and the requests that came before it.
+/// Requests of clients, or of one contact, that wait for the same slot.
 #[derive(Clone, Debug)]
 struct Round {
-    /// Digest of the requests. An answer that names it was given after their clients had sent them, even if
-    /// this replica has restarted in between.
-    name: Digest,
     configuration: ConfigurationNumber,
     reads: Vec<Read>,
-    /// Replicas that have reported their last proposed slot, and the highest of these.
-    answered: BTreeSet<ReplicaId>,
     slot: Slot,
     /// Whether it was here already when the last period ended.
     is_old: bool,
@@ -76,41 +74,51 @@ struct Round {
 
 impl Replica {
     /// Handles a request whose commands the application can all answer from `source`.
-    pub(super) fn on_reads(&mut self, connection: ConnectionId, entry: Entry, source: ReadSource) {
+    pub(super) fn on_reads(
+        &mut self,
+        connection: ConnectionId,
+        entry: Entry,
+        source: ReadSource,
+        accepts: Accepts,
+    ) {
+        // The service key proves only f+1 signers.
+        if !self.is_believed() && accepts == Accepts::ServiceKey {
+            return self.on_request(connection, entry, accepts);
+        }
         let keys = keys_of(&entry);
-        if source == ReadSource::Snapshot && self.joins_earlier(connection, &keys) {
+        if source == ReadSource::Snapshot && self.joins_earlier(connection, &keys, accepts) {
             return;
         }
         // A client that repeats a request has waited for long, and the log is the surer way.
         let is_new = keys.iter().all(|key| !self.waiting.contains(key));
         let fits = entry.bytes() <= self.config.request_bytes_max as usize
             && self.waiting.len_with(&keys) <= self.config.waiting_max as usize;
-        let may_read = match source {
-            ReadSource::AtRest => self.may_read() && self.last_proposed().is_some(),
-            ReadSource::Snapshot => self.may_await_snapshot(),
-        };
-        let read = Read { connection, entry, source };
-        if !(is_new && fits && may_read && self.is_allowed(&read)) {
-            return self.on_request(connection, read.entry);
+        let read = Read { asker: Asker::Client(connection), entry, source };
+        let may_read = is_new && fits && self.is_allowed(&read);
+        let is_taken = may_read && if self.is_believed() { self.queries(&read) } else { self.gathers(&read) };
+        if !is_taken {
+            return self.on_request(connection, read.entry, accepts);
         }
         self.reading.snapshots.note_queued(&read);
-        keys.into_iter().for_each(|key| self.waiting.add(key, connection));
-        self.reading.next.push(read);
+        keys.into_iter().for_each(|key| self.waiting.add(key, connection, accepts));
     }
 
-    /// The highest slot for which this replica may have voted in its configuration, if it remembers all its
-    /// votes and others may count on its word.
-    fn last_proposed(&self) -> Option<Slot> {
-        self.engine.lanes().filter(|_| self.has_read_index())?.last_proposed()
+    /// Whether others count on the word of a single replica.
+    fn is_believed(&self) -> bool {
+        self.local.group.model == FaultModel::Crash
+    }
+
+    /// The highest slot that a vote of this replica may have decided in its configuration, if it remembers
+    /// all its votes.
+    fn read_index(&self) -> Option<Slot> {
+        self.engine.read_index().filter(|_| self.has_read_index())
     }
 
     /// Whether it has such a slot, once its view has begun.
     fn has_read_index(&self) -> bool {
-        let is_believed =
-            self.local.group.model == FaultModel::Crash && self.system.version >= Version::V0_2_0;
         let remembers = self.local.votes && self.halted.is_none() && !self.replaying.withholds_votes();
         let is_voter = remembers && !self.transition.fetches() && !self.is_at_the_end();
-        is_believed && is_voter && self.engine.lanes().is_some()
+        is_voter && self.system.version >= Version::V0_2_0 && self.engine.name() != ProtocolName::Solo
     }
 
     /// Whether the state of this replica may answer clients, and no later configuration can have begun with
@@ -121,60 +129,13 @@ impl Replica {
         self.config.certified_replies == 0 && self.endpoints.is_some() && !ends && !is_closed
     }
 
-    pub(super) fn on_read_query(&mut self, from: ReplicaId, round: Digest) {
-        if let Some(slot) = self.last_proposed() {
-            let configuration = self.local.group.configuration;
-            self.send(from, PeerMessage::ReadIndex { round, configuration, slot });
-        }
-    }
-
-    pub(super) fn on_read_index(
-        &mut self,
-        from: ReplicaId,
-        (name, configuration): (Digest, ConfigurationNumber),
-        slot: Slot,
-    ) {
-        let quorum = self.local.group.quorum();
-        if let Some(round) = self.reading.rounds.last_mut()
-            && (round.name, round.configuration) == (name, configuration)
-            && round.answered.len() < quorum
-        {
-            round.answered.insert(from);
-            // Slots that are decided here are executed soon, and the application is not at rest before.
-            round.slot = round.slot.max(slot).max(self.system.slot);
-        }
-    }
-
-    /// Hands the reads that are due to the application, and asks for those that have come since.
+    /// Does all that the step has made possible.
     pub(super) fn continue_reading(&mut self) {
-        let (quorum, executed) = (self.local.group.quorum(), self.executed);
-        let mut rounds = std::mem::take(&mut self.reading.rounds);
-        rounds.retain_mut(|round| {
-            let has_index = round.answered.len() >= quorum;
-            if has_index && round.slot <= executed {
-                self.read_at_rest(round);
-            }
-            if has_index && self.has_snapshot_for(round.slot) {
-                self.read_snapshot(round);
-            }
-            !has_index || !round.reads.is_empty()
-        });
-        self.reading.rounds = rounds;
-        if !self.reading.next.is_empty() && self.open_query().is_none() {
-            self.ask_for_index();
+        self.continue_queries();
+        self.continue_batches();
+        if self.continue_gathering() {
+            self.continue_batches();
         }
-    }
-
-    fn ask_for_index(&mut self) {
-        let Some(slot) = self.last_proposed() else { return self.give_up_next() };
-        let reads = std::mem::take(&mut self.reading.next);
-        let needs_time = reads.iter().any(|read| read.source == ReadSource::Snapshot);
-        let slot = if needs_time { self.with_current_time(slot) } else { slot };
-        let digests: Vec<Digest> = reads.iter().map(|read| read.entry.digest()).collect();
-        let name = Digest::of_value("SMRCLOUD-READS-V1", &digests);
-        let (configuration, answered) = (self.local.group.configuration, BTreeSet::from([self.local.me]));
-        self.reading.rounds.push(Round { name, configuration, reads, answered, slot, is_old: false });
-        self.broadcast(PeerMessage::ReadQuery { round: name });
     }
 
     /// Takes the reads of a round that `source` answers now. Its other reads go through the log.
@@ -190,14 +151,17 @@ impl Replica {
         allowed
     }
 
-    fn read_at_rest(&mut self, round: &mut Round) {
+    /// Returns whether a read begins.
+    fn read_at_rest(&mut self, round: &mut Round) -> bool {
         let allowed = self.take_allowed(round, ReadSource::AtRest);
         let commands: Vec<HostCommand> =
             allowed.iter().flat_map(|read| self.commands_of(&read.entry)).flatten().flatten().collect();
-        if !commands.is_empty() {
-            let requests = allowed.into_iter().map(|read| (read.connection, read.entry)).collect();
+        let begins = !commands.is_empty();
+        if begins {
+            let requests = allowed.into_iter().map(|read| (read.asker, read.entry)).collect();
             self.effects.push(Effect::Read { slot: self.executed, requests, commands });
         }
+        begins
     }
 
     /// Whether the log would run the commands of a request, and their session does not need it.
@@ -205,9 +169,7 @@ impl Replica {
         let Some(Request { client, call, .. }) = request_of(entry) else { return false };
         let bytes_max = self.config.command_bytes_max.min(READ_BYTES_MAX) as usize;
         let until = self.clock.max(self.system.time).plus_ms(ACTIVE_MS_MIN);
-        let quarantines = &self.system.confirmation.quarantines;
-        let is_unpaused =
-            |it: HostCommand| quarantines.refusal(it.caller, it.split().1, self.system.time).is_none();
+        let is_unpaused = |command: HostCommand| !self.is_read_paused(&command, *source);
         let is_active = |session| match source {
             ReadSource::AtRest => self.system.sessions.is_active(*client, session, until, &self.config),
             // Any such read may be long, so none goes to the log for its session. Its client counts as idle.
@@ -221,6 +183,17 @@ impl Replica {
             && self.has_only_new_keys(*client, call)
     }
 
+    /// Where machines may lie, a faulty replica can send any read to the log, which allows less time than a
+    /// snapshot. So the quarantine that follows keeps the read only out of the log, unless it ends processes.
+    fn is_read_paused(&self, read: &HostCommand, source: ReadSource) -> bool {
+        let (confirmation, command) = (&self.system.confirmation, read.split().1);
+        confirmation.quarantines.refusal(read.caller, command, self.system.time).is_some()
+            && (self.is_believed()
+                || source == ReadSource::AtRest
+                || confirmation.quarantines.is_ordered(command)
+                || confirmation.has_exited(command))
+    }
+
     /// One for each command. A request that [is allowed](Self::is_allowed) has no `None`.
     fn commands_of(&self, entry: &Entry) -> impl Iterator<Item = Option<Result<HostCommand, Outcome>>> {
         let requests = request_of(entry).into_iter();
@@ -230,94 +203,83 @@ impl Replica {
     /// Handles the result of [`Effect::Read`]. The answers end at a command that cannot be answered at rest,
     /// whose request then goes through the log, or where they fill the room of a slot. The log would turn as
     /// many into faults, so the clients of all other commands are asked to repeat them.
-    pub(super) fn on_read(
-        &mut self,
-        slot: Slot,
-        requests: Vec<(ConnectionId, Entry)>,
-        answers: Vec<Vec<u8>>,
-    ) {
-        let bytes = answers.iter().map(Vec::len).sum::<usize>() + self.config.reply_bytes_max as usize;
+    pub(super) fn on_read(&mut self, slot: Slot, requests: Vec<(Asker, Entry)>, answers: Vec<Vec<u8>>) {
+        let bytes = answers.iter().map(Vec::len).sum::<usize>();
+        if let Some(contact) = requests.first().and_then(|(asker, _)| asker.contact()) {
+            self.reading.signing.note_answered(contact, bytes);
+        }
         // If the room may be full, a repeat shows whether the next command fails.
-        let mut next_needs_log = bytes <= self.config.slot_reply_bytes_max as usize;
+        let mut next_needs_log =
+            bytes + self.config.reply_bytes_max as usize <= self.config.slot_reply_bytes_max as usize;
         let mut answers = answers.into_iter();
-        for (connection, entry) in requests {
+        for (asker, entry) in requests {
             let keys = keys_of(&entry);
             let own: Vec<Vec<u8>> = answers.by_ref().take(keys.len()).collect();
             if self.is_silent() || (own.len() < keys.len() && std::mem::take(&mut next_needs_log)) {
-                self.order_read(Read { connection, entry, source: ReadSource::AtRest });
+                self.order_read(Read { asker, entry, source: ReadSource::AtRest });
                 continue;
             }
             let (answered, rest) = keys.split_at(own.len());
             for (&key, answer) in answered.iter().zip(own) {
-                self.answer_read(key, slot, Outcome::Answer(answer));
+                self.answer_read(asker, key, slot, Outcome::Answer(answer));
             }
-            self.ask_to_repeat(connection, rest);
+            self.ask_to_repeat(asker, rest);
         }
     }
 
-    fn answer_read(&mut self, key: Key, slot: Slot, outcome: Outcome) {
+    fn answer_read(&mut self, asker: Asker, key: Key, slot: Slot, outcome: Outcome) {
+        if let Asker::Contact(asked) = asker {
+            return self.add_leaf(asked, key, slot, outcome);
+        }
         let reply = Reply { about: key.1, outcome, proof: ReplyProof::Channel { slot } };
         self.effects.extend(self.waiting.take(&key).map(|connection| Effect::Reply { connection, reply }));
     }
 
-    fn ask_to_repeat(&mut self, connection: ConnectionId, keys: &[Key]) {
+    fn ask_to_repeat(&mut self, asker: Asker, keys: &[Key]) {
+        let connection = match asker {
+            Asker::Client(connection) => connection,
+            Asker::Contact(asked) => return self.decline(asked, keys, &Own::NeedsRepeat),
+        };
         if let Some(key) = keys.iter().find(|key| self.waiting.connection(key) == Some(connection)) {
             self.forget(keys);
             self.effects.push(Effect::Hint { connection, about: Some(key.1), hint: Hint::Busy });
         }
     }
 
-    /// Sends a read through the log, if its client still waits on the same connection.
-    fn order_read(&mut self, Read { connection, entry, .. }: Read) {
+    /// Sends a read through the log, if its client still waits on the same connection. A contact that has
+    /// asked for the read decides that itself.
+    fn order_read(&mut self, Read { asker, entry, .. }: Read) {
         let keys = keys_of(&entry);
-        if keys.iter().any(|key| self.waiting.connection(key) == Some(connection)) {
+        let connection = match asker {
+            Asker::Client(connection) => connection,
+            Asker::Contact(asked) => return self.decline(asked, &keys, &Own::NeedsLog),
+        };
+        let awaited = keys.iter().filter(|key| self.waiting.connection(key) == Some(connection));
+        if let Some(accepts) = awaited.filter_map(|key| self.waiting.accepts(key)).min() {
             self.forget(&keys);
-            self.on_request(connection, entry);
+            self.on_request(connection, entry, accepts);
         }
     }
 
-    /// Ends a period. Reads at rest that waited for all of it go through the log, and so do those behind a
-    /// query without a quorum. A query that is still needed is repeated, since it may have been lost.
+    /// Ends a period.
     pub(super) fn tick_reads(&mut self) {
-        if self.open_query().is_some_and(|round| round.is_old) {
-            self.give_up_next();
-        }
-        let mut rounds = std::mem::take(&mut self.reading.rounds);
-        rounds.retain_mut(|round| {
-            let is_late = std::mem::replace(&mut round.is_old, true);
-            if is_late {
-                let may_stay =
-                    self.may_await_snapshot() && round.configuration == self.local.group.configuration;
-                let late = round.reads.extract_if(.., |read| !may_stay || read.source == ReadSource::AtRest);
-                late.for_each(|read| self.order_read(read));
-                self.hurry_snapshot(round);
-            }
-            !is_late || !round.reads.is_empty()
-        });
-        self.reading.rounds = rounds;
-        if let Some(round) = self.open_query().map(|round| round.name) {
-            self.broadcast(PeerMessage::ReadQuery { round });
-        }
+        self.tick_queries();
+        self.tick_signing();
+        self.reading.gathering.period_passed();
+        self.reading.repeats.retain(|client, session| self.system.sessions.has(client, session));
         self.reading.count_queued();
     }
 
-    /// Sends the reads without a query through the log, unless they can wait for a snapshot.
-    fn give_up_next(&mut self) {
-        let may_stay = self.may_await_snapshot();
-        let late = self.reading.next.extract_if(.., |read| !may_stay || read.source == ReadSource::AtRest);
-        Vec::from_iter(late).into_iter().for_each(|read| self.order_read(read));
-    }
-
-    /// The query that lacks a quorum.
-    fn open_query(&self) -> Option<&Round> {
-        self.reading.rounds.last().filter(|round| round.answered.len() < self.local.group.quorum())
-    }
-
-    pub(super) fn drop_reads_of(&mut self, closed: ConnectionId) {
-        let Reading { next, rounds, .. } = &mut self.reading;
-        for reads in rounds.iter_mut().map(|round| &mut round.reads).chain([next]) {
-            reads.retain(|read| read.connection != closed);
+    /// Reads at rest that have waited for a whole period go through the log. Returns whether the round stays.
+    fn tick_round(&mut self, round: &mut Round) -> bool {
+        let is_late = std::mem::replace(&mut round.is_old, true);
+        if is_late {
+            let may_stay = self.may_await_snapshot() && round.configuration == self.local.group.configuration;
+            let late = round.reads.extract_if(.., |read| !may_stay || read.source == ReadSource::AtRest);
+            late.for_each(|read| self.order_read(read));
+            self.hurry_snapshot(round);
         }
+        !is_late || !round.reads.is_empty()
     }
 }
 

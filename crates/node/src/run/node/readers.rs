@@ -81,12 +81,8 @@ impl Readers {
         let outcomes =
             std::mem::take(&mut *self.ended.outcomes.lock().unwrap_or_else(PoisonError::into_inner));
         for (_, outcome) in &outcomes {
-            match outcome {
-                Ok(_) => self.runtime.metrics.counters.reads_at_rest.one(),
-                Err(why @ (Abandoned::Hangs | Abandoned::Lingers | Abandoned::Exits)) => {
-                    warn!(?why, "the program does not finish a read");
-                }
-                Err(_) => {}
+            if let Err(why @ (Abandoned::Hangs | Abandoned::Lingers | Abandoned::Exits)) = outcome {
+                warn!(?why, "the program does not finish a read");
             }
         }
         outcomes

@@ -64,6 +64,11 @@ impl Quarantines {
         })
     }
 
+    /// Whether the administrator has paused the verb of `command`.
+    pub(crate) fn is_ordered(&self, command: &[u8]) -> bool {
+        self.ordered.contains(&*verb_of(command))
+    }
+
     /// The verbs with recent culprits.
     pub(super) fn struck(&self) -> impl Iterator<Item = &String> {
         self.verbs.keys()

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use smr_app::Place;
-use smr_app::host::tentative::{Call, ParkedTimer, Root};
+use smr_app::host::tentative::{Call, ParkedTimer, Root, verb_of};
 use smr_wire::Timestamp;
 use smr_wire::client::TRY_LATER;
 
@@ -37,6 +37,12 @@ impl Confirmation {
             self.judge(Finding::Unproven, now);
         }
         self.abort()
+    }
+
+    /// Whether a recent culprit with the verb of `command` has ended its process.
+    pub(crate) fn has_exited(&self, command: &[u8]) -> bool {
+        let verb = verb_of(command);
+        self.faults.iter().any(|(fault, mistake)| *mistake == Mistake::Exit && fault.command == *verb)
     }
 
     pub(super) fn judge(&mut self, finding: Finding, now: Timestamp) {

@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 
 use super::sdk::PYTHON;
 use super::service::{Counting, Service};
-use crate::processes::deployed::PAXOS;
+use crate::processes::deployed::{PAXOS, PBFT};
 use crate::processes::until;
 
 const PROGRAM: &str = r#"
@@ -27,6 +27,8 @@ def twice(ctx, gate):
 def die(ctx): os._exit(1)
 @app.command(reads_only=True)
 def divide(ctx): return 1 / 0
+@app.command(reads_only=True)
+def count(ctx): return str(total.get(ctx))
 app.run()
 "#;
 
@@ -65,4 +67,38 @@ async fn writes_use_two_processes_and_pass_reads_that_wait_or_end_their_process(
     }
     assert_eq!(service.call(&twice).await, "0");
     counting.judge().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python; .ci/run runs it"]
+async fn byzantine_replicas_sign_the_reads_of_a_program_outside_of_the_log() {
+    let service = Service::described(PBFT, "command = ['.venv/bin/python', 'app.py']");
+    service.describe_also("[settings]\ncommand_ms = '2 min'\n");
+    symlink(PYTHON.built("venv"), service.path(".venv")).expect("a link");
+    service.write("app.py", PROGRAM);
+    service.up_again();
+    let client = service.client();
+    let call = async |command: &str| client.call(command.into()).await.expect(command);
+    // In the log, each read has a later slot. It goes there until the reply keys are certified.
+    let needs_no_slot = async {
+        loop {
+            let (written, first, second) = (call("add").await, call("count").await, call("count").await);
+            assert_eq!([&first.outcome, &second.outcome], [&written.outcome; 2]);
+            if first.slot == second.slot {
+                break;
+            }
+        }
+    };
+    tokio::time::timeout(crate::processes::DEADLINE, needs_no_slot).await.expect("reads without a slot");
+
+    let gate = service.path("gate");
+    let others = async {
+        until("the read runs", || gate.exists()).await;
+        assert_eq!(call("add").await.outcome, call("count").await.outcome);
+        service.write("gate.open", "");
+    };
+    let twice = format!("twice {}", gate.display());
+    assert_eq!(tokio::join!(service.call(&twice), others).0, "0", "it has seen no later write");
+    let failure = client.call("die".into()).await.expect_err("it exits").to_string();
+    assert!(failure.contains("the process of the program exited"), "{failure}");
 }
