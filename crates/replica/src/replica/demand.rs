@@ -3,6 +3,7 @@
 //! If a block still lacks its proof, the contact tries ever more expensive ways, one period apart: it asks
 //! for the signatures again, then for shares, and then it orders a repeated request again.
 
+use smr_consensus::Protocol;
 use smr_wire::frames::Accepts;
 use smr_wire::{ReplicaId, Slot};
 
