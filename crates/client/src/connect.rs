@@ -31,6 +31,7 @@ use smr_crypto::threshold::ServiceKey;
 use smr_text::untrusted::one_line;
 use smr_wire::Hint;
 use smr_wire::client::{Descriptor, ProofKind};
+use smr_wire::frames::Accepts;
 use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KeyHeader};
 use smr_wire::web::{Bound, Sealed};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -56,6 +57,8 @@ pub struct Client {
     stats: watch::Receiver<Stats>,
     /// The time limit of calls that name none.
     limit: Duration,
+    /// For the calls that return a [`Proven`].
+    accepts: Accepts,
 }
 
 impl Client {
@@ -120,7 +123,19 @@ impl Client {
         let (sender, stats) = watch::channel(Stats::default());
         let engine = Engine::new(invocation, descriptor, &settings, proofs, sender);
         tokio::spawn(engine.run(mailbox));
-        Ok(Client { mail, stats, limit: Duration::from_millis(settings.deadline_ms) })
+        Ok(Client {
+            mail,
+            stats,
+            limit: Duration::from_millis(settings.deadline_ms),
+            accepts: Accepts::ServiceKey,
+        })
+    }
+
+    /// A clone for callers that pass no proof on. Its [`Client::call_within`] and its like are as quick as
+    /// [`Client::call`]. It verifies each answer, but [`Proven::proof`] may prove nothing to others.
+    #[must_use]
+    pub fn without_proofs(&self) -> Client {
+        Client { accepts: Accepts::ReplyKeys, ..self.clone() }
     }
 
     /// Executes `command` at most once, and returns the answer that the service signed. Dropping the future
@@ -129,10 +144,11 @@ impl Client {
     /// # Errors
     /// The reason why there is no answer. [`Failure::may_have_executed`] shows what to conclude.
     pub async fn call(&self, command: Vec<u8>) -> Result<Certified, Failure> {
-        self.call_proven(command).await.map(Certified::from)
+        self.submit(None, command, self.limit, Accepts::ReplyKeys).await.map(Certified::from)
     }
 
-    /// As [`Client::call`], with the proof of the answer.
+    /// As [`Client::call`], with a proof that others can verify with the service key. That takes longer,
+    /// and a read takes a slot.
     ///
     /// # Errors
     /// As [`Client::call`].
@@ -146,21 +162,17 @@ impl Client {
     /// # Errors
     /// As [`Client::call`].
     pub async fn call_within(&self, command: Vec<u8>, limit: Duration) -> Result<Proven, Failure> {
-        let limit_ms = ms_of(limit);
-        let (done, result) = oneshot::channel();
-        if self.mail.send(Mail::Call { command, limit_ms, done }).await.is_err() {
-            return Err(Failure::Closed);
-        }
-        result.await.unwrap_or(Err(Failure::Abandoned))
+        self.submit(None, command, limit, self.accepts).await
     }
 
-    /// Sends an envelope, and returns the outcome with the proof that names it. A denial or fault is such an
-    /// outcome too.
+    /// Sends an envelope, and returns the outcome with the proof that names it, if it wants one. A denial or
+    /// fault is such an outcome too.
     ///
     /// # Errors
     /// As [`Client::call`]. An envelope with an idempotency key can be sent again after any of them.
     pub async fn relay(&self, sealed: &Sealed, limit: Duration) -> Result<Bound, Failure> {
-        let Proven { outcome, proof, .. } = self.call_within(sealed.command(), limit).await?;
+        let Proven { outcome, proof, .. } =
+            self.submit(None, sealed.command(), limit, Accepts::ReplyKeys).await?;
         let outcome = smr_wire::decode(&outcome, outcome.len()).expect("the invocation has encoded it");
         Ok(Bound { question: sealed.envelope.digest(), outcome, proof })
     }
@@ -173,7 +185,7 @@ impl Client {
     /// As [`Client::call`], and [`Failure::Forbidden`] if the service refuses the key. A failure says nothing
     /// about other calls with the key.
     pub async fn call_once(&self, key: IdempotencyKey, command: Vec<u8>) -> Result<Certified, Failure> {
-        self.call_once_within(key, None, command, self.limit).await.map(Certified::from)
+        self.without_proofs().call_once_within(key, None, command, self.limit).await.map(Certified::from)
     }
 
     /// As [`Client::call_once`], with a `limit` and a proof as in [`Client::call_within`]. `kept` replaces
@@ -188,24 +200,32 @@ impl Client {
         command: Vec<u8>,
         limit: Duration,
     ) -> Result<Proven, Failure> {
-        self.call_keyed(KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1))), command, limit).await
+        let header = KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1)));
+        self.submit(Some(header), command, limit, self.accepts).await
     }
 
     /// Shortens the time of keys. If that fails, they keep their time.
     #[doc(hidden)]
     pub async fn acknowledge(&self, all: &[Acknowledgement]) {
         let command = all.iter().flat_map(smr_wire::encode).collect();
-        let _expired = self.call_keyed(KeyHeader::acknowledging(), command, self.limit).await;
+        let _expired =
+            self.submit(Some(KeyHeader::acknowledging()), command, self.limit, Accepts::ReplyKeys).await;
     }
 
-    async fn call_keyed(
+    async fn submit(
         &self,
-        header: KeyHeader,
+        header: Option<KeyHeader>,
         command: Vec<u8>,
         limit: Duration,
+        accepts: Accepts,
     ) -> Result<Proven, Failure> {
-        let (header, (done, result)) = (Box::new(header), oneshot::channel());
-        if self.mail.send(Mail::Once { header, command, limit_ms: ms_of(limit), done }).await.is_err() {
+        let (header, (done, result)) = (header.map(Box::new), oneshot::channel());
+        if self
+            .mail
+            .send(Mail::Call { header, command, limit_ms: ms_of(limit), accepts, done })
+            .await
+            .is_err()
+        {
             return Err(Failure::Closed);
         }
         result.await.unwrap_or(Err(Failure::Abandoned))
@@ -233,7 +253,7 @@ impl Client {
     /// # Errors
     /// As [`Client::call`]. If the outcome is still not known, [`Failure::Unknown`] again.
     pub async fn ask_again(&self, unknown: Unknown) -> Result<Certified, Failure> {
-        self.ask_again_within(unknown, self.limit).await.map(Certified::from)
+        self.without_proofs().ask_again_within(unknown, self.limit).await.map(Certified::from)
     }
 
     /// As [`Client::ask_again`], with a `limit` and a proof as in [`Client::call_within`].
@@ -244,7 +264,7 @@ impl Client {
         let limit_ms = ms_of(limit);
         let (done, result) = oneshot::channel();
         if let Err(mpsc::error::SendError(mail)) =
-            self.mail.send(Mail::Again { unknown, limit_ms, done }).await
+            self.mail.send(Mail::Again { unknown, limit_ms, accepts: self.accepts, done }).await
         {
             let Mail::Again { unknown, .. } = mail else {
                 return Err(Failure::Abandoned);

@@ -12,29 +12,39 @@
 //!
 //! - [`event`]: events and effects;
 //! - `exchange`: a request in progress; `contacts`: the choice of a contact;
+//! - `ranking`, `pace` and `steering`: the quickest contact, if some are distant;
 //! - `replies`: judges the frames of contacts; `sending`: hands requests to contacts;
+//! - `packing` and `verbs`: which commands share a request; `cosigned`: replies under reply keys;
 //! - `keyed`: calls with an idempotency key; `pushes`: events of streams.
 //!
 //! Only a certified reply settles a command. The window keeps the number of each command in progress above
 //! the lowest number that the service still answers.
 
 mod contacts;
+mod cosigned;
 mod envelopes;
 pub mod event;
 mod exchange;
+mod input;
 mod keyed;
+mod pace;
+mod packing;
 mod pushes;
+mod ranking;
 mod replies;
 mod sending;
+mod steering;
 #[cfg(test)]
 mod tests;
+mod verbs;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use smr_crypto::IdentityKey;
 use smr_crypto::merkle::Climber;
-use smr_wire::client::{CommandId, EXPIRED_WITHIN_MS, REQUEST_COMMANDS_MAX, TimedCommand, ToContact};
+use smr_wire::client::{CommandId, EXPIRED_WITHIN_MS, TimedCommand, ToContact};
+use smr_wire::frames::Accepts;
 use smr_wire::idempotency::KeyHeader;
 use smr_wire::stream::Push;
 use smr_wire::{
@@ -42,9 +52,12 @@ use smr_wire::{
 };
 
 use self::contacts::{Contacts, doubled};
-use self::envelopes::{Question, question_in};
+use self::envelopes::Question;
 pub use self::event::{ContactId, Effect, Event, Report, Ticket};
 use self::exchange::Exchange;
+pub use self::input::Input;
+use self::ranking::Ranking;
+use self::verbs::Verbs;
 use crate::chance::Chance;
 use crate::config::{BadConfig, Config, DEADLINE_MS_MAX};
 use crate::outcome::{Failure, Trouble, Unknown};
@@ -59,6 +72,9 @@ pub struct Invocation {
     proofs: Arc<dyn ProofCheck>,
     chance: Chance,
     contacts: Contacts,
+    ranking: Ranking,
+    /// Channels in the making that no request has waited for. Their failure is not reported.
+    background_dials: BTreeSet<ContactId>,
     session: Session,
     /// Whether a call in this session ended with an unknown outcome. Its caller may ask again.
     is_doubtful: bool,
@@ -93,6 +109,7 @@ pub struct Invocation {
     /// Contacts whose last push was not certified.
     doubted_pushers: BTreeSet<ContactId>,
     climber: Climber,
+    verbs: Verbs,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -127,6 +144,7 @@ struct Caller {
     is_keyed: bool,
     /// The envelope that the command carries.
     question: Option<Question>,
+    accepts: Accepts,
 }
 
 impl Caller {
@@ -180,6 +198,8 @@ impl Invocation {
             client: ClientId(key.public()),
             chance: Chance::new(seed),
             contacts: Contacts::new(),
+            ranking: Ranking::default(),
+            background_dials: BTreeSet::new(),
             session: Session::None,
             is_doubtful: false,
             sessions_gone: 0,
@@ -199,6 +219,7 @@ impl Invocation {
             pushes: Vec::new(),
             doubted_pushers: BTreeSet::new(),
             climber: Climber::default(),
+            verbs: Verbs::default(),
             config,
             service,
             key,
@@ -206,7 +227,8 @@ impl Invocation {
         })
     }
 
-    /// The session of an answer that the last step gave, and the proof that was verified for it.
+    /// The session of an answer that the last step gave, and the proof that was verified for it. A
+    /// cosigned answer has [`ReplyProof::Channel`], which proves nothing to others.
     pub fn take_proof(&mut self, ticket: Ticket) -> Option<(SessionId, ReplyProof)> {
         self.proven.remove(&ticket)
     }
@@ -219,36 +241,20 @@ impl Invocation {
         events: impl IntoIterator<Item = Event>,
         effects: &mut Vec<Effect>,
     ) {
+        self.advance(clock, events.into_iter().map(Input::Event), effects);
+    }
+
+    /// As [`Invocation::step`], for a runtime that sends the frames of [`Invocation::frame_for`].
+    pub fn advance(
+        &mut self,
+        clock: Timestamp,
+        inputs: impl IntoIterator<Item = Input>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.clock = clock;
         self.proven.clear();
         self.pushes.clear();
-        for event in events {
-            match event {
-                Event::Start => self.open_session(),
-                Event::Call { ticket, command } => {
-                    self.call(self.caller(ticket, self.config.deadline_ms), command);
-                }
-                Event::Again { ticket, unknown } => self.again(ticket, unknown, self.config.deadline_ms),
-                Event::CallWithin { ticket, command, limit_ms } => {
-                    self.call(self.caller(ticket, limit_ms), command);
-                }
-                Event::AgainWithin { ticket, unknown, limit_ms } => self.again(ticket, unknown, limit_ms),
-                Event::Contacts(ids) => self.set_contacts(&ids),
-                Event::Moved(contact) => self.contacts.moved(contact),
-                Event::ReadsDeadlines(contact) => self.contacts.reads_deadlines(contact),
-                Event::KnowsChannel { contact, channel } => self.identify(contact, channel),
-                Event::Connected(contact, proof) => self.connected(contact, proof),
-                Event::Disconnected { contact, why } => self.disconnected(contact, why),
-                Event::Estranged { contact, why } => {
-                    self.contacts.estranged(contact);
-                    self.disconnected(contact, why);
-                }
-                Event::Frame { contact, frame } => self.frame(contact, frame),
-                Event::Timer => self.armed = None,
-                Event::Close if self.is_idle() => self.close_session(),
-                Event::Close => {}
-            }
-        }
+        inputs.into_iter().for_each(|input| self.input(input));
         self.give_up_late();
         // A faulty contact may claim to belong to another service, so most contacts have to. Meanwhile the
         // client keeps trying to open a session.
@@ -257,6 +263,7 @@ impl Invocation {
         }
         self.number_waiting();
         self.proceed();
+        self.tend_channels();
         self.arm();
         effects.append(&mut self.effects);
     }
@@ -273,6 +280,56 @@ impl Invocation {
         self.waiting.is_empty() && self.deadlines.is_empty()
     }
 
+    fn input(&mut self, input: Input) {
+        match input {
+            Input::Event(event) => self.event(event),
+            Input::Cosigns(contact) => self.contacts.will_cosign(contact),
+            Input::Frame { contact, frame } => self.frame(contact, frame),
+            Input::Call { ticket, header, command, limit_ms, accepts } => {
+                let caller = Caller { accepts, ..self.caller(ticket, limit_ms) };
+                match header {
+                    Some(header) => self.call_keyed(caller, header.before(&command)),
+                    None => self.call(caller, command),
+                }
+            }
+            Input::Again { ticket, unknown, limit_ms, accepts } => {
+                self.again(Caller { accepts, ..self.caller(ticket, limit_ms) }, unknown);
+            }
+        }
+    }
+
+    fn event(&mut self, event: Event) {
+        match event {
+            Event::Start => self.open_session(),
+            Event::Call { ticket, command } => {
+                self.call(self.caller(ticket, self.config.deadline_ms), command);
+            }
+            Event::Again { ticket, unknown } => {
+                self.again(self.caller(ticket, self.config.deadline_ms), unknown);
+            }
+            Event::CallWithin { ticket, command, limit_ms } => {
+                self.call(self.caller(ticket, limit_ms), command);
+            }
+            Event::AgainWithin { ticket, unknown, limit_ms } => {
+                self.again(self.caller(ticket, limit_ms), unknown);
+            }
+            Event::Contacts(ids) => self.set_contacts(&ids),
+            Event::Moved(contact) => self.moved(contact),
+            Event::ReadsDeadlines(contact) => self.contacts.reads_deadlines(contact),
+            Event::KnowsChannel { contact, channel } => self.identify(contact, channel),
+            Event::Connected(contact, proof) => self.connected(contact, proof),
+            Event::Disconnected { contact, why } => self.disconnected(contact, why),
+            Event::Estranged { contact, why } => {
+                self.contacts.estranged(contact);
+                self.disconnected(contact, why);
+            }
+            Event::Frame { contact, frame } => self.frame(contact, frame.into()),
+            Event::Timer => self.armed = None,
+            Event::Close if self.is_idle() => self.close_session(),
+            Event::Close => {}
+        }
+    }
+
     fn call(&mut self, caller: Caller, command: Vec<u8>) {
         let bytes_max = exchange::command_bytes_max(&self.config);
         let bytes = command.len() as u64;
@@ -284,7 +341,7 @@ impl Invocation {
             let waiting = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
             Failure::Overloaded { waiting, bytes: self.waiting_bytes }
         } else {
-            self.enqueue(Caller { question: question_in(&command), ..caller }, command);
+            self.enqueue(caller.sending(&command), command);
             return;
         };
         self.effects.push(Effect::Done { ticket: caller.ticket, result: Err(failure) });
@@ -307,22 +364,23 @@ impl Invocation {
             expires,
             is_keyed: false,
             question: None,
+            accepts: Accepts::ReplyKeys,
         }
     }
 
-    fn again(&mut self, ticket: Ticket, unknown: Unknown, limit_ms: u64) {
+    fn again(&mut self, caller: Caller, unknown: Unknown) {
         let about = CommandId { session: unknown.session, number: unknown.number };
         let sensible = about.session > SessionId(0) && about.number > RequestNumber(0);
         let fits = unknown.command.len() <= exchange::command_bytes_max(&self.config);
         let crowded =
             self.asked.len() > usize::from(self.config.window) + self.config.calls_waiting_max as usize;
         if !sensible || !fits || crowded || self.asked.contains_key(&about) {
-            self.effects.push(Effect::Done { ticket, result: Err(Failure::Unknown(Box::new(unknown))) });
+            let result = Err(Failure::Unknown(Box::new(unknown)));
+            self.effects.push(Effect::Done { ticket: caller.ticket, result });
             return;
         }
         let is_keyed = about.session.is_of_0_3() && KeyHeader::split(&unknown.command).is_some();
-        let caller =
-            Caller { is_keyed, question: question_in(&unknown.command), ..self.caller(ticket, limit_ms) };
+        let caller = Caller { is_keyed, ..caller.sending(&unknown.command) };
         let command = Command { number: about.number, bytes: unknown.command };
         let exchange = |timed| Exchange::of_commands(about.session, vec![timed]);
         let exchange = match &mut self.session {
@@ -381,49 +439,6 @@ impl Invocation {
             let request = Request::sign(&self.key, self.service, Call::Close { session: id });
             self.effects.push(Effect::Send { contact, frame: ToContact::Request(request) });
         }
-    }
-
-    /// Numbers waiting commands and puts them into requests, as far as the window allows.
-    fn number_waiting(&mut self) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        self.leave_old_session();
-        if self.has_keyed {
-            self.check_keyed();
-        }
-        self.open_session();
-        while let Session::Open { id, next, opened } = self.session {
-            let end = self.window_end(id, next);
-            let (mut commands, mut callers, mut room) =
-                (Vec::new(), Vec::new(), exchange::room(&self.config));
-            let mut number = next;
-            while number < end
-                && commands.len() < REQUEST_COMMANDS_MAX
-                && let Some(call) = self.waiting.pop_front_if(|call| exchange::cost(&call.command) <= room)
-            {
-                room -= exchange::cost(&call.command);
-                self.waiting_bytes -= call.command.len() as u64;
-                callers.push((CommandId { session: id, number }, Some(call.caller)));
-                commands.push(call.caller.timed(Command { number, bytes: call.command }, opened));
-                number = number.next();
-            }
-            if commands.is_empty() {
-                return;
-            }
-            self.session = Session::Open { id, next: number, opened };
-            self.ask(Exchange::of_commands(id, commands), false, callers);
-        }
-    }
-
-    /// The first number that must not be used yet, because the service forgets numbers that are a window
-    /// below the highest one.
-    fn window_end(&self, id: SessionId, next: RequestNumber) -> RequestNumber {
-        let from = CommandId { session: id, number: RequestNumber(0) };
-        let to = CommandId { session: id, number: RequestNumber(u64::MAX) };
-        let oldest = self.asked.range(from..=to).find(|(_, asked)| asked.holds_window());
-        let oldest = oldest.map_or(next, |(about, _)| about.number);
-        RequestNumber(oldest.0.saturating_add(u64::from(self.config.window)))
     }
 
     fn ask(

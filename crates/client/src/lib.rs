@@ -25,7 +25,7 @@ pub mod proof;
 pub use config::Config;
 pub use connect::{Client, StreamFailure, Subscription, Worker};
 pub use follower::{Follower, StreamEvent};
-pub use invocation::{ContactId, Effect, Event, Invocation, Report, Ticket};
+pub use invocation::{ContactId, Effect, Event, Input, Invocation, Report, Ticket};
 pub use outcome::{Certified, Failure, NO_KEYS, Proven, Trouble, UNAVAILABLE, Unknown};
 pub use proof::{ProofCheck, ServiceProofs};
 pub use smr_wire::idempotency::{IdempotencyKey, KEY_PURGED, KEY_REUSED, KEYS_FULL};

@@ -28,7 +28,7 @@ pub const UNAVAILABLE: &str = "the verb is paused or in quarantine, the program 
 pub struct Certified {
     /// The answer.
     pub outcome: Vec<u8>,
-    /// The slot that decided the command. Its block of replies holds the answer.
+    /// The slot that decided the command. A read without a slot has one that a correct signer had reached.
     pub slot: Slot,
     /// Number of the command in its session.
     pub number: RequestNumber,
@@ -39,13 +39,13 @@ pub struct Certified {
 pub struct Proven {
     /// The answer.
     pub outcome: Vec<u8>,
-    /// The slot that decided the command. Its block of replies holds the answer.
+    /// The slot that decided the command. A read without a slot has one that a correct signer had reached.
     pub slot: Slot,
     /// Session of the command.
     pub session: SessionId,
     /// Number of the command in its session.
     pub number: RequestNumber,
-    /// The proof that the client has verified.
+    /// The proof for others. [`ReplyProof::Channel`] stands for none.
     pub proof: ReplyProof,
 }
 

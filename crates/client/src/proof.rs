@@ -1,16 +1,22 @@
 //! Verifies signatures of the service. One pairing takes about a millisecond. It covers all replies of a
-//! block, for all clients that share a [`ServiceProofs`].
+//! block, for all clients that share a [`ServiceProofs`]. They also share the certificates of reply keys, and
+//! the signatures of these keys.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use smr_crypto::Digest;
 use smr_crypto::threshold::{ServiceKey, ServiceSignature};
+use smr_crypto::{Claim, Digest, Verifier};
 
 /// Verifies signatures of one service.
 pub trait ProofCheck: Send + Sync {
     /// Whether `signature` is the signature of the service on `statement`.
     fn verify(&self, statement: &Digest, signature: &ServiceSignature) -> bool;
+
+    /// Whether all these signatures of reply keys are valid by ZIP 215.
+    fn verify_claims(&self, claims: &[Claim]) -> bool {
+        Verifier::new(0).verify_certificate(claims)
+    }
 }
 
 /// Parts of the cache. Statements in different parts are verified in parallel.
@@ -21,6 +27,7 @@ pub struct ServiceProofs {
     key: ServiceKey,
     parts: Vec<Mutex<Part>>,
     part_max: usize,
+    reply_keys: Verifier,
 }
 
 #[derive(Default)]
@@ -30,11 +37,14 @@ struct Part {
 }
 
 impl ServiceProofs {
-    /// A cache for about `remembered_max` statements of about 250 bytes each.
+    /// A cache for about `remembered_max` statements of about 250 bytes each, and as many signatures of reply
+    /// keys of about 120 bytes.
     #[must_use]
     pub fn new(key: ServiceKey, remembered_max: usize) -> ServiceProofs {
         let parts = (0..PARTS).map(|_| Mutex::default()).collect();
-        ServiceProofs { key, parts, part_max: remembered_max.div_ceil(PARTS) }
+        let reply_keys = Verifier::new(remembered_max);
+        reply_keys.verify_together();
+        ServiceProofs { key, parts, part_max: remembered_max.div_ceil(PARTS), reply_keys }
     }
 
     /// The key that verifies the signatures.
@@ -69,6 +79,10 @@ impl ProofCheck for ServiceProofs {
             part.signed.remove(&oldest);
         }
         true
+    }
+
+    fn verify_claims(&self, claims: &[Claim]) -> bool {
+        self.reply_keys.verify_certificate(claims)
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use smr_crypto::PublicKey;
 use smr_wire::Timestamp;
 use smr_wire::client::{Descriptor, EndpointCertificate, FromContact, ToContact};
+use smr_wire::frames::{Accepts, ContactFrame};
 use smr_wire::idempotency::KeyHeader;
 use smr_wire::stream::Push;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -18,11 +19,12 @@ use super::clock::Clock;
 use super::discovery::Discovery;
 use super::link::{Link, Said, Settings, What};
 use crate::config::Config;
-use crate::invocation::{ContactId, Effect, Event, Invocation, Ticket};
+use crate::invocation::{ContactId, Effect, Event, Input, Invocation, Ticket};
 use crate::outcome::{Certified, Failure, Proven, Unknown};
 use crate::proof::ServiceProofs;
 use smr_transport::tls::{
-    ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED, Expect, client_config_any,
+    ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED, Expect,
+    client_config_any,
 };
 
 /// Largest number of events in a step. Later ones follow in the next step.
@@ -37,10 +39,9 @@ type Asked = oneshot::Sender<Result<(), Failure>>;
 
 /// Orders of a [`super::Client`].
 pub(super) enum Mail {
-    Call { command: Vec<u8>, limit_ms: u64, done: Done },
-    Once { header: Box<KeyHeader>, command: Vec<u8>, limit_ms: u64, done: Done },
+    Call { header: Option<Box<KeyHeader>>, command: Vec<u8>, limit_ms: u64, accepts: Accepts, done: Done },
     AskForKeys { limit_ms: u64, done: Asked },
-    Again { unknown: Unknown, limit_ms: u64, done: Done },
+    Again { unknown: Unknown, limit_ms: u64, accepts: Accepts, done: Done },
     Close { done: oneshot::Sender<()> },
     Listen(String, mpsc::Sender<Arc<Push>>),
 }
@@ -84,7 +85,13 @@ impl Engine {
             tls: client_config_any(
                 None,
                 Expect::Any,
-                &[ALPN_CLIENT_KNOWN, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_TIMED, ALPN_CLIENT],
+                &[
+                    ALPN_CLIENT_COSIGNED,
+                    ALPN_CLIENT_KNOWN,
+                    ALPN_CLIENT_ADDRESSES,
+                    ALPN_CLIENT_TIMED,
+                    ALPN_CLIENT,
+                ],
             ),
             connect: Duration::from_millis(config.connect_ms),
             frame_bytes_max: config.frame_bytes_max as usize,
@@ -110,7 +117,7 @@ impl Engine {
 
     /// Runs until the client is closed, or until all its clones are dropped.
     pub(super) async fn run(mut self, mut mailbox: mpsc::Receiver<Mail>) {
-        self.step(vec![Event::Contacts(self.book.contacts()), Event::Start]);
+        self.step(vec![Event::Contacts(self.book.contacts()).into(), Event::Start.into()]);
         while self.closers.is_empty() || !self.invocation.is_idle() {
             let pause = self.timer.map(|at| Duration::from_millis(at.0).saturating_sub(self.clock.now()));
             let mut events = Vec::new();
@@ -123,11 +130,11 @@ impl Engine {
                 Some(said) = self.said.1.recv() => self.hear(said, &mut events),
                 hints = self.discovery.answer() => {
                     self.book.suggest(hints);
-                    events.push(Event::Contacts(self.book.contacts()));
+                    events.push(Event::Contacts(self.book.contacts()).into());
                 }
                 () = sleep(pause) => {
                     self.timer = None;
-                    events.push(Event::Timer);
+                    events.push(Event::Timer.into());
                 }
             }
             // The last replies woke callers. Let them call again first, so that their commands share a
@@ -138,8 +145,8 @@ impl Engine {
         }
         mailbox.close();
         if !self.closers.is_empty() {
-            self.step(vec![Event::Close]);
-            for link in std::mem::take(&mut self.links).into_values() {
+            self.step(vec![Event::Close.into()]);
+            for link in std::mem::take(&mut self.links).into_values().filter(|link| link.is_connected) {
                 link.finish().await;
             }
         }
@@ -156,7 +163,7 @@ impl Engine {
     }
 
     /// Adds the events that are ready, without waiting.
-    fn gather(&mut self, mailbox: &mut mpsc::Receiver<Mail>, events: &mut Vec<Event>) {
+    fn gather(&mut self, mailbox: &mut mpsc::Receiver<Mail>, events: &mut Vec<Input>) {
         while events.len() < EVENTS_MAX
             && let Ok(said) = self.said.1.try_recv()
         {
@@ -169,31 +176,26 @@ impl Engine {
         }
     }
 
-    fn receive(&mut self, mail: Mail, events: &mut Vec<Event>) {
+    fn receive(&mut self, mail: Mail, events: &mut Vec<Input>) {
         match mail {
             Mail::Close { done } => self.closers.push(done),
             refused if !self.closers.is_empty() => refuse(refused),
-            Mail::Call { command, limit_ms, done } => {
-                events.push(Event::CallWithin { ticket: self.ticket(done), command, limit_ms });
+            Mail::Call { header, command, limit_ms, accepts, done } => {
+                events.push(Input::Call { ticket: self.ticket(done), header, command, limit_ms, accepts });
             }
-            // These two have no event of their own. `Start` makes the step in which they proceed.
-            Mail::Once { header, command, limit_ms, done } => {
-                let ticket = self.ticket(done);
-                self.invocation.call_once(self.now(), ticket, &header, &command, limit_ms);
-                events.push(Event::Start);
-            }
+            // It has no event of its own. `Start` makes the step in which it proceeds.
             Mail::AskForKeys { limit_ms, done } => {
                 self.tickets += 1;
                 self.askers.insert(Ticket(self.tickets), done);
                 self.invocation.ask_for_keys(self.now(), Ticket(self.tickets), limit_ms);
-                events.push(Event::Start);
+                events.push(Event::Start.into());
             }
             Mail::Listen(stream, listener) => {
                 self.listeners.retain(|(_, listener)| !listener.is_closed());
                 self.listeners.push((stream, listener));
             }
-            Mail::Again { unknown, limit_ms, done } => {
-                events.push(Event::AgainWithin { ticket: self.ticket(done), unknown, limit_ms });
+            Mail::Again { unknown, limit_ms, accepts, done } => {
+                events.push(Input::Again { ticket: self.ticket(done), unknown, limit_ms, accepts });
             }
         }
     }
@@ -208,33 +210,36 @@ impl Engine {
         Ticket(self.tickets)
     }
 
-    fn hear(&mut self, said: Said, events: &mut Vec<Event>) {
+    fn hear(&mut self, said: Said, events: &mut Vec<Input>) {
         let contact = said.contact;
         if self.links.get(&contact).is_none_or(|link| link.id != said.link) {
             return;
         }
         match said.what {
             What::Frame(frame) => match *frame {
-                FromContact::Addresses(now) => {
-                    events.extend(self.book.hear(contact, now).into_iter().map(Event::Moved));
+                ContactFrame::Basic(FromContact::Addresses(now)) => {
+                    events
+                        .extend(self.book.hear(contact, now).into_iter().map(Event::Moved).map(Input::Event));
                 }
-                frame => events.push(Event::Frame { contact, frame }),
+                frame => events.push(Input::Frame { contact, frame }),
             },
-            What::ReadsDeadlines => events.push(Event::ReadsDeadlines(contact)),
-            What::KnowsChannel(channel) => events.push(Event::KnowsChannel { contact, channel }),
+            What::RoundTrip(ms) => self.invocation.measured(self.now(), contact, ms),
+            What::ReadsDeadlines => events.push(Event::ReadsDeadlines(contact).into()),
+            What::Cosigns => events.push(Input::Cosigns(contact)),
+            What::KnowsChannel(channel) => events.push(Event::KnowsChannel { contact, channel }.into()),
             What::Connected(certificate, key) => {
                 self.links.entry(contact).and_modify(|link| link.is_connected = true);
                 self.learn(contact, key, &certificate, events);
-                events.push(Event::Connected(contact, certificate.proof(&self.settings.accepts)));
+                events.push(Event::Connected(contact, certificate.proof(&self.settings.accepts)).into());
             }
             What::Certified(certificate, key) => self.learn(contact, key, &certificate, events),
             What::Estranged(why) if !self.discovery.may_help() => {
                 self.unlink(contact);
-                events.push(Event::Estranged { contact, why });
+                events.push(Event::Estranged { contact, why }.into());
             }
             What::Ended(why) | What::Estranged(why) => {
                 self.unlink(contact);
-                events.push(Event::Disconnected { contact, why });
+                events.push(Event::Disconnected { contact, why }.into());
             }
         }
     }
@@ -251,15 +256,15 @@ impl Engine {
         contact: ContactId,
         key: PublicKey,
         certificate: &EndpointCertificate,
-        events: &mut Vec<Event>,
+        events: &mut Vec<Input>,
     ) {
         if self.book.learn(contact, key, certificate) {
-            events.push(Event::Contacts(self.book.contacts()));
+            events.push(Event::Contacts(self.book.contacts()).into());
         }
     }
 
     /// Steps the invocation and carries out its effects, until no event is left.
-    fn step(&mut self, events: Vec<Event>) {
+    fn step(&mut self, events: Vec<Input>) {
         let mut events = events;
         while !events.is_empty() {
             let mut effects = Vec::new();
@@ -267,7 +272,7 @@ impl Engine {
             for (contact, _) in self.links.iter().filter(|(_, link)| link.has_received()) {
                 self.invocation.receives(clock, *contact);
             }
-            self.invocation.step(clock, std::mem::take(&mut events), &mut effects);
+            self.invocation.advance(clock, std::mem::take(&mut events), &mut effects);
             for effect in effects {
                 self.act(effect, &mut events);
             }
@@ -280,7 +285,7 @@ impl Engine {
         }
     }
 
-    fn act(&mut self, effect: Effect, events: &mut Vec<Event>) {
+    fn act(&mut self, effect: Effect, events: &mut Vec<Input>) {
         match effect {
             Effect::Connect(contact) => self.connect(contact, events),
             Effect::Disconnect(contact) => self.unlink(contact),
@@ -304,10 +309,10 @@ impl Engine {
         }
     }
 
-    fn connect(&mut self, contact: ContactId, events: &mut Vec<Event>) {
+    fn connect(&mut self, contact: ContactId, events: &mut Vec<Input>) {
         let routes = self.book.routes(contact);
         if routes.is_empty() {
-            events.push(Event::Disconnected { contact, why: "no longer a contact".to_string() });
+            events.push(Event::Disconnected { contact, why: "no longer a contact".to_string() }.into());
             return;
         }
         self.links_made += 1;
@@ -316,18 +321,20 @@ impl Engine {
         self.links.insert(contact, link);
     }
 
-    fn send(&mut self, contact: ContactId, frame: ToContact, events: &mut Vec<Event>) {
+    fn send(&mut self, contact: ContactId, frame: ToContact, events: &mut Vec<Input>) {
+        let frame = self.invocation.frame_for(contact, frame);
         if self.links.get(&contact).is_none_or(|link| !link.send(frame)) {
             self.links.remove(&contact);
-            events
-                .push(Event::Disconnected { contact, why: "the contact takes no more requests".to_string() });
+            events.push(
+                Event::Disconnected { contact, why: "the contact takes no more requests".to_string() }.into(),
+            );
         }
     }
 }
 
 fn refuse(mail: Mail) {
     let (done, failure) = match mail {
-        Mail::Call { done, .. } | Mail::Once { done, .. } => (done, Failure::Closed),
+        Mail::Call { done, .. } => (done, Failure::Closed),
         Mail::Again { unknown, done, .. } => (done, Failure::Unknown(Box::new(unknown))),
         Mail::AskForKeys { .. } | Mail::Close { .. } | Mail::Listen(..) => return,
     };

@@ -19,6 +19,7 @@ use smr_crypto::{Digest, PublicKey};
 use smr_wire::client::{
     BadCertificate, EndpointCertificate, FaultModel, FromContact, ProofKind, ToContact, WIRE_VERSION,
 };
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire::{ServiceId, Timestamp};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter, ReadBuf};
 use tokio::net::TcpStream;
@@ -27,9 +28,9 @@ use tokio::sync::mpsc::error::TrySendError;
 
 use crate::invocation::ContactId;
 use crate::proof::{ProofCheck, ServiceProofs};
-use smr_transport::dial::{dial, first};
+use smr_transport::dial::{dial_timed, first};
 use smr_transport::frame::{read_frame, write_frame};
-use smr_transport::tls::{self, ALPN_CLIENT, ALPN_CLIENT_KNOWN, ClientConfig};
+use smr_transport::tls::{self, ALPN_CLIENT, ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ClientConfig};
 
 /// Largest number of frames that wait for a slow contact. Beyond that, requests count as lost, and the
 /// client repeats them after their timeout.
@@ -67,8 +68,12 @@ pub(super) struct Said {
 }
 
 pub(super) enum What {
+    /// Of the network, in ms. Said before `Connected`.
+    RoundTrip(u64),
     /// The channel carries deadlines. Said before `Connected`.
     ReadsDeadlines,
+    /// The channel carries cosigned replies. Said before `Connected`.
+    Cosigns,
     /// Whether the contact knows clients by this channel, which is unique; see [`Event::KnowsChannel`]. Said
     /// before `Connected`, and whenever that changes.
     ///
@@ -78,7 +83,7 @@ pub(super) enum What {
     Connected(Box<EndpointCertificate>, PublicKey),
     /// The contact has shown a valid certificate again. Members may have changed.
     Certified(Box<EndpointCertificate>, PublicKey),
-    Frame(Box<FromContact>),
+    Frame(Box<ContactFrame>),
     Ended(String),
     /// The link ended because the contact belongs to another service.
     Estranged(String),
@@ -90,7 +95,7 @@ pub(super) struct Link {
     /// Whether the engine has got [`What::Connected`].
     pub(super) is_connected: bool,
     /// `None` once nothing more is sent.
-    outbox: Option<mpsc::Sender<ToContact>>,
+    outbox: Option<mpsc::Sender<ClientFrame>>,
     is_receiving: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -117,11 +122,13 @@ impl Link {
     }
 
     /// Queues `frame` for the contact. Returns false if the link is of no more use.
-    pub(super) fn send(&self, frame: ToContact) -> bool {
+    pub(super) fn send(&self, frame: ClientFrame) -> bool {
         let Some(outbox) = &self.outbox else { return false };
         match outbox.try_send(frame) {
             // No timeout repeats `Identify`, and the contact would refuse the requests behind it.
-            Err(TrySendError::Closed(_) | TrySendError::Full(ToContact::Identify { .. })) => false,
+            Err(
+                TrySendError::Closed(_) | TrySendError::Full(ClientFrame::Basic(ToContact::Identify { .. })),
+            ) => false,
             Ok(()) | Err(TrySendError::Full(_)) => true,
         }
     }
@@ -179,18 +186,24 @@ impl<R: AsyncRead + Unpin> AsyncRead for Watched<'_, R> {
 async fn run(
     settings: &Settings,
     routes: Vec<Route>,
-    frames: mpsc::Receiver<ToContact>,
+    frames: mpsc::Receiver<ClientFrame>,
     says: &Says,
 ) -> Trouble {
     let attempts = routes.into_iter().map(|route| open(settings.clone(), route));
-    let opened = match tokio::time::timeout(settings.connect, first(attempts)).await {
+    let (opened, round_trip_ms) = match tokio::time::timeout(settings.connect, first(attempts)).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(trouble)) => return trouble.unwrap_or(Trouble::Slow),
         Err(_) => return Trouble::Slow,
     };
+    if let Some(round_trip_ms) = round_trip_ms {
+        says.say(What::RoundTrip(round_trip_ms)).await;
+    }
     // All later protocols carry deadlines.
     if opened.alpn != ALPN_CLIENT {
         says.say(What::ReadsDeadlines).await;
+    }
+    if opened.alpn == ALPN_CLIENT_COSIGNED {
+        says.say(What::Cosigns).await;
     }
     if opened.channel.is_some() {
         says.say(What::KnowsChannel(known(opened.channel, &opened.certificate))).await;
@@ -218,8 +231,8 @@ struct Opened<R, W> {
 async fn open(
     settings: Settings,
     route: Route,
-) -> Result<Opened<impl AsyncRead + Unpin + use<>, impl AsyncWrite + Unpin + use<>>, Trouble> {
-    dial(&route.address, settings.connect, |stream| greet(&settings, route.key, stream)).await
+) -> Result<(Opened<impl AsyncRead + Unpin + use<>, impl AsyncWrite + Unpin + use<>>, Option<u64>), Trouble> {
+    dial_timed(&route.address, settings.connect, |stream| greet(&settings, route.key, stream)).await
 }
 
 async fn greet(
@@ -233,7 +246,7 @@ async fn greet(
         return Err(Trouble::OtherKey);
     }
     let channel = match &*peer.alpn {
-        ALPN_CLIENT_KNOWN => Some(Digest(tls::channel_secret(stream.get_ref().1)?)),
+        ALPN_CLIENT_KNOWN | ALPN_CLIENT_COSIGNED => Some(Digest(tls::channel_secret(stream.get_ref().1)?)),
         _ => None,
     };
     let (reader, writer) = tokio::io::split(stream);
@@ -242,7 +255,8 @@ async fn greet(
     write_frame(&mut writer, &smr_wire::encode(&hello)).await?;
     writer.flush().await?;
     let bytes = read_frame(&mut reader, settings.frame_bytes_max).await?.ok_or(Trouble::Ended)?;
-    let certificate = match decode(&bytes)? {
+    let ContactFrame::Basic(first) = decode(&bytes)? else { return Err(Trouble::NoWelcome) };
+    let certificate = match first {
         FromContact::Welcome { version, .. } if version != WIRE_VERSION => {
             return Err(Trouble::Version(version));
         }
@@ -280,7 +294,7 @@ async fn receive<R: AsyncRead + Unpin>(
         };
         says.is_receiving.store(false, Ordering::Relaxed);
         match frame {
-            Ok(FromContact::Welcome { certificate: Some(certificate), .. }) => {
+            Ok(ContactFrame::Basic(FromContact::Welcome { certificate: Some(certificate), .. })) => {
                 if let Err(trouble) = check(settings, &certificate, &key) {
                     return trouble;
                 }
@@ -297,7 +311,7 @@ async fn receive<R: AsyncRead + Unpin>(
 
 async fn send<W: AsyncWrite + Unpin>(
     mut writer: BufWriter<W>,
-    mut frames: mpsc::Receiver<ToContact>,
+    mut frames: mpsc::Receiver<ClientFrame>,
 ) -> Trouble {
     while let Some(frame) = frames.recv().await {
         if let Err(error) = write_all(&mut writer, frame, &mut frames).await {
@@ -310,8 +324,8 @@ async fn send<W: AsyncWrite + Unpin>(
 /// Writes `frame` and all queued frames, then flushes once.
 async fn write_all<W: AsyncWrite + Unpin>(
     writer: &mut BufWriter<W>,
-    frame: ToContact,
-    frames: &mut mpsc::Receiver<ToContact>,
+    frame: ClientFrame,
+    frames: &mut mpsc::Receiver<ClientFrame>,
 ) -> io::Result<()> {
     let mut next = Some(frame);
     while let Some(frame) = next {
@@ -321,7 +335,7 @@ async fn write_all<W: AsyncWrite + Unpin>(
     writer.flush().await
 }
 
-fn decode(bytes: &[u8]) -> Result<FromContact, Trouble> {
+fn decode(bytes: &[u8]) -> Result<ContactFrame, Trouble> {
     smr_wire::decode(bytes, bytes.len()).map_err(|error| Trouble::Malformed(error.to_string()))
 }
 

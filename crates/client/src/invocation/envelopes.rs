@@ -2,10 +2,11 @@
 //! needs its proof too, so the call's answer is the encoded [`Outcome`].
 
 use smr_crypto::Digest;
+use smr_wire::frames::Accepts;
 use smr_wire::web::{Bound, Sealed};
 use smr_wire::{Outcome, Reply, ReplyProof};
 
-use super::{Asked, Invocation};
+use super::{Asked, Caller, Invocation};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Question {
@@ -13,9 +14,14 @@ pub(super) struct Question {
     is_signed: bool,
 }
 
-pub(super) fn question_in(command: &[u8]) -> Option<Question> {
-    let envelope = Sealed::of(command)?.envelope;
-    Some(Question { digest: envelope.digest(), is_signed: envelope.sender.key().is_some() })
+impl Caller {
+    /// This caller, with the question and the need of the envelope that `command` may carry.
+    pub(super) fn sending(self, command: &[u8]) -> Caller {
+        let Some(Sealed { envelope, .. }) = Sealed::of(command) else { return self };
+        let question = Question { digest: envelope.digest(), is_signed: envelope.sender.key().is_some() };
+        let accepts = if envelope.wants_proof { Accepts::ServiceKey } else { self.accepts };
+        Caller { question: Some(question), accepts, ..self }
+    }
 }
 
 impl Asked {

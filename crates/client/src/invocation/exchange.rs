@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use smr_crypto::IdentityKey;
 use smr_wire::client::{CommandId, TimedCommand};
+use smr_wire::cosigned::ReadRequest;
 use smr_wire::{Access, Call, ClientId, Command, Hint, Request, ServiceId, SessionId, Timestamp};
 
 use super::contacts::{Form, doubled};
@@ -47,6 +48,11 @@ pub(super) struct Exchange {
     pub(super) call: Call,
     /// The request as it was sent last. `None` before the first send, and after a command was removed.
     request: Option<(Form, Request)>,
+    /// The distinct signed requests that were sent, one of which the proof of a read names. Each form and
+    /// number of open commands has at most one.
+    pub(super) signed_copies: Vec<ReadRequest>,
+    /// The verb of all commands, if they may read. The first reply shows their route, and takes it.
+    pub(super) verb: Option<Vec<u8>>,
     /// Whether every copy that was sent had deadlines.
     pub(super) expires: bool,
     /// Number of commands without an outcome; 1 for an opening.
@@ -87,6 +93,8 @@ impl Exchange {
         Exchange {
             call,
             request: None,
+            signed_copies: Vec::new(),
+            verb: None,
             expires: true,
             open,
             contact: None,
@@ -135,7 +143,12 @@ impl Exchange {
             Form::Timed => Request::sign(key, service, self.call.clone()),
             Form::Known => Request::unsigned(ClientId(key.public()), service, self.call.clone()),
         };
-        self.request.get_or_insert_with(|| (form, make())).1.clone()
+        let (_, request) = self.request.get_or_insert_with(|| (form, make()));
+        // A contact could predict an unsigned request, and collect its answers ahead of time.
+        let copy = (!request.is_unsigned()).then(|| ReadRequest::of(request));
+        let new = copy.filter(|copy| !self.signed_copies.contains(copy));
+        self.signed_copies.extend(new);
+        request.clone()
     }
 
     /// Removes a command that needs no reply any more. The request with the others is made again only if it

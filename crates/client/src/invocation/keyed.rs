@@ -26,17 +26,18 @@ impl Invocation {
         command: &[u8],
         limit_ms: u64,
     ) {
-        self.call_keyed(clock, ticket, header.before(command), limit_ms);
+        self.clock = clock;
+        self.call_keyed(self.caller(ticket, limit_ms), header.before(command));
     }
 
     /// A call that sends nothing. It ends with an empty answer without a proof if the service keeps keys.
     pub(crate) fn ask_for_keys(&mut self, clock: Timestamp, ticket: Ticket, limit_ms: u64) {
-        self.call_keyed(clock, ticket, Vec::new(), limit_ms);
+        self.clock = clock;
+        self.call_keyed(self.caller(ticket, limit_ms), Vec::new());
     }
 
-    fn call_keyed(&mut self, clock: Timestamp, ticket: Ticket, bytes: Vec<u8>, limit_ms: u64) {
-        self.clock = clock;
-        let mut caller = Caller { is_keyed: true, ..self.caller(ticket, limit_ms) };
+    pub(super) fn call_keyed(&mut self, mut caller: Caller, bytes: Vec<u8>) {
+        caller.is_keyed = true;
         if KeyHeader::split(&bytes).is_some_and(|(header, _)| header == KeyHeader::acknowledging()) {
             caller.expires = AT_ONCE;
         }

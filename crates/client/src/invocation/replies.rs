@@ -3,6 +3,7 @@
 use smr_wire::client::{
     CommandId, EXPIRED, FromContact, NO_RIGHTS, READS_ONLY, SESSION_KEPT_MS, STATE_FULL, TRY_LATER, ToContact,
 };
+use smr_wire::frames::ContactFrame;
 use smr_wire::idempotency::{KEY_REUSED, KEYS_FULL, freed_by};
 use smr_wire::stream::Push;
 use smr_wire::{ClientId, Hint, Outcome, Refusal, Reply, ReplyProof, RequestNumber, SessionId, Timestamp};
@@ -11,6 +12,7 @@ use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
 use super::exchange::Held;
 use super::keyed::AT_ONCE;
+use super::verbs::Route;
 use super::{Asked, Invocation, Session};
 use crate::outcome::{Certified, Failure, Lie, Trouble, UNAVAILABLE};
 
@@ -26,7 +28,7 @@ impl Invocation {
         self.contacts.heard(clock, contact);
     }
 
-    pub(super) fn frame(&mut self, contact: ContactId, frame: FromContact) {
+    pub(super) fn frame(&mut self, contact: ContactId, frame: ContactFrame) {
         // After a wrong reply, further frames of the contact may still arrive. They are not worth a
         // verification.
         if self.contacts.link(contact) != Link::Up {
@@ -35,7 +37,17 @@ impl Invocation {
         }
         self.contacts.heard(self.clock, contact);
         match frame {
-            FromContact::Reply(reply) if reply.about.session == Push::SESSION => self.pushed(contact, &reply),
+            ContactFrame::Basic(message) => self.message(contact, message),
+            ContactFrame::ReplyKeys(certificate) => self.reply_keys(contact, certificate),
+            ContactFrame::Cosigned(reply) => self.cosigned(contact, reply),
+        }
+    }
+
+    fn message(&mut self, contact: ContactId, message: FromContact) {
+        match message {
+            FromContact::Reply(reply) if reply.about.session == Push::SESSION => {
+                self.pushed(contact, &reply.outcome, |client| client.verify(contact, &reply, Push::CLIENT));
+            }
             FromContact::Reply(reply) => self.reply(contact, reply),
             FromContact::Hint { about, hint } => self.hint(contact, about, hint),
             // The runtime keeps the addresses, see [`Event::Moved`](super::Event::Moved).
@@ -44,22 +56,36 @@ impl Invocation {
         }
     }
 
+    /// The command that waits for a reply of `contact`. Any other reply is reported.
+    pub(super) fn awaited(&mut self, contact: ContactId, about: CommandId) -> Option<Asked> {
+        let asked = self.asked.get(&about).copied();
+        match self.session {
+            _ if asked.is_some() => {}
+            Session::Open { id, next, .. } if id == about.session && about.number >= next => {
+                self.lie(contact, Lie::NeverAsked);
+            }
+            _ => self.effects.push(Effect::Report(Report::Surplus(contact))),
+        }
+        asked
+    }
+
     fn reply(&mut self, contact: ContactId, mut reply: Reply) {
-        let Some(asked) = self.asked.get(&reply.about).copied() else {
-            let CommandId { session, number } = reply.about;
-            return match self.session {
-                Session::Open { id, next, .. } if id == session && number >= next => {
-                    self.lie(contact, Lie::NeverAsked);
-                }
-                _ => self.effects.push(Effect::Report(Report::Surplus(contact))),
-            };
-        };
+        let Some(asked) = self.awaited(contact, reply.about) else { return };
         if let Err(lie) = self.judge(contact, &mut reply, asked) {
             if lie == Lie::Signature && self.doubts(contact, reply.about, asked.exchange) {
                 let frame = ToContact::Refute { client: self.client, about: reply.about };
                 return self.effects.push(Effect::Send { contact, frame });
             }
             return self.lie(contact, lie);
+        }
+        self.accept(contact, reply, asked, Route::Log);
+    }
+
+    /// Settles a command with a reply that was verified.
+    pub(super) fn accept(&mut self, contact: ContactId, reply: Reply, asked: Asked, route: Route) {
+        if let Some(verb) = self.exchanges.get_mut(&asked.exchange).and_then(|exchange| exchange.verb.take())
+        {
+            self.verbs.note(self.clock, &verb, route);
         }
         self.contacts.was_good(contact);
         self.doubted_pushers.remove(&contact);
@@ -104,14 +130,14 @@ impl Invocation {
 
     /// Whether the contact may correct a wrong signature, since another replica may have spoiled it. It may
     /// do so once for each command.
-    fn doubts(&mut self, contact: ContactId, about: CommandId, exchange: u64) -> bool {
+    pub(super) fn doubts(&mut self, contact: ContactId, about: CommandId, exchange: u64) -> bool {
         let exchange = self.exchanges.get_mut(&exchange);
         self.contacts.hears_doubts(contact)
             && exchange.is_some_and(|exchange| exchange.doubted.insert((contact, about)))
     }
 
     /// Checks the proof of a reply to `client`.
-    pub(super) fn verify(&mut self, contact: ContactId, reply: &Reply, client: ClientId) -> Result<(), Lie> {
+    fn verify(&mut self, contact: ContactId, reply: &Reply, client: ClientId) -> Result<(), Lie> {
         match &reply.proof {
             ReplyProof::Channel { .. } if self.contacts.is_believed(contact) => {}
             ReplyProof::Channel { .. } => return Err(Lie::Unproven),
@@ -135,12 +161,7 @@ impl Invocation {
             // A service that knows no envelopes signs the usual leaf, which proves nothing to their sender.
             reply.proof = ReplyProof::Channel { slot: reply.proof.slot() };
         }
-        let is_fit = match &reply.outcome {
-            Outcome::Opened(_) => asked.caller.is_none(),
-            Outcome::Answer(_) => asked.caller.is_some(),
-            Outcome::Refused(_) | Outcome::Fault(_) => true,
-        };
-        if is_fit { Ok(()) } else { Err(Lie::Kind) }
+        asked.check_kind(&reply.outcome)
     }
 
     /// Updates the usual reply time. A request that was sent twice does not count, because the reply may
@@ -150,6 +171,7 @@ impl Invocation {
             && exchange.sends == 1
             && exchange.contact == Some(contact)
         {
+            self.ranking.answered(self.clock, contact, exchange.sent_at, &self.contacts);
             let sample = self.clock.since(exchange.sent_at);
             let usual = self.usual_ms.unwrap_or(sample);
             self.usual_ms = Some((usual * 7 + sample) / 8);
@@ -216,8 +238,9 @@ impl Invocation {
         }
     }
 
-    fn lie(&mut self, contact: ContactId, lie: Lie) {
+    pub(super) fn lie(&mut self, contact: ContactId, lie: Lie) {
         self.last = Some(Trouble::Lie(lie));
+        self.ranking.failed(self.clock, contact);
         self.contacts.lied(self.clock, contact, &self.config);
         self.take_back(contact);
         self.effects.push(Effect::Report(Report::Lie { contact, lie }));
@@ -247,7 +270,12 @@ impl Invocation {
             return;
         }
         if leaves {
+            self.ranking.failed(self.clock, contact);
             self.contacts.demote(self.clock, contact);
+        } else {
+            // A faulty contact could otherwise delay each request with hints, and never give a sample.
+            let time_ms = self.config.retry_ms + self.usual_ms.unwrap_or(0);
+            self.ranking.delayed(self.clock, contact, time_ms, &self.contacts);
         }
         self.last = Some(Trouble::Hint(hint.clone()));
         if let (Some(opening @ CommandId { session: SessionId(0), .. }), Hint::Unacceptable(why)) =
@@ -262,6 +290,17 @@ impl Invocation {
             self.fail_waiting(&Failure::Unwelcome { why: why.clone() });
         }
         self.effects.push(Effect::Report(Report::Hint { contact, hint }));
+    }
+}
+
+impl Asked {
+    pub(super) fn check_kind(&self, outcome: &Outcome) -> Result<(), Lie> {
+        let is_fit = match outcome {
+            Outcome::Opened(_) => self.caller.is_none(),
+            Outcome::Answer(_) => self.caller.is_some(),
+            Outcome::Refused(_) | Outcome::Fault(_) => true,
+        };
+        if is_fit { Ok(()) } else { Err(Lie::Kind) }
     }
 }
 

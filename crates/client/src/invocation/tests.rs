@@ -1,3 +1,5 @@
+mod cosigned;
+mod distance;
 mod keyed;
 
 use super::*;
@@ -105,8 +107,12 @@ impl Bench {
     }
 
     fn step(&mut self, events: impl IntoIterator<Item = Event>) -> &[Effect] {
+        self.advance(events.into_iter().map(Input::Event))
+    }
+
+    fn advance(&mut self, inputs: impl IntoIterator<Item = Input>) -> &[Effect] {
         self.effects.clear();
-        self.client.step(Timestamp(self.clock), events, &mut self.effects);
+        self.client.advance(Timestamp(self.clock), inputs, &mut self.effects);
         for effect in &self.effects {
             if let Effect::Arm { at } = effect {
                 self.armed = Some(at.0);

@@ -12,7 +12,7 @@ const PATHS: [(&str, &[&str]); 5] = [
     ),
     ("execution", &["::AnyHost>::execute", "::Seeded::run"]),
     ("shares", &["::KeyShare::sign", "::GroupKey::combine"]),
-    ("client", &["::Invocation::step"]),
+    ("client", &["::Invocation::advance"]),
 ];
 
 /// The instructions of each hot path that was entered.
