@@ -3,6 +3,7 @@
 pub(crate) mod admission;
 pub(crate) mod connections;
 pub(crate) mod incoming;
+pub(crate) mod message;
 pub(crate) mod outgoing;
 pub(crate) mod session_limits;
 pub(crate) mod signatures;

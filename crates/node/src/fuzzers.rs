@@ -26,6 +26,7 @@ use smr_replica::{
 };
 use smr_transport::frame::{read_frame, write_frame};
 use smr_wire::client::{CommandId, WIRE_VERSION, channel_statement};
+use smr_wire::frames::ClientFrame;
 use smr_wire::{
     Access, Call, ClientId, Command, ConfigurationNumber, Epoch, FromContact, ReplicaId, Request,
     RequestNumber, ServiceId, SessionId, Slot, Timestamp, ToContact, View,
@@ -140,7 +141,7 @@ pub(crate) fn runtime() -> (Arc<Runtime>, Queues) {
 /// What TLS derives for a channel.
 const CHANNEL: Digest = Digest([7; 32]);
 
-fn requests(service: ServiceId) -> Vec<ToContact> {
+fn requests(service: ServiceId) -> Vec<ClientFrame> {
     let commands = |count: u64| {
         let command = |number| Command { number: RequestNumber(number), bytes: b"put k v".to_vec() };
         Call::Commands {
@@ -150,14 +151,14 @@ fn requests(service: ServiceId) -> Vec<ToContact> {
         }
     };
     let calls = [Call::Open { nonce: 5, window: 8 }, commands(1), commands(3), commands(40)];
-    let mut frames: Vec<ToContact> =
-        calls.into_iter().map(|call| ToContact::Request(Request::sign(&key(50), service, call))).collect();
+    let requests = calls.map(|call| Request::sign(&key(50), service, call));
+    let mut frames = Vec::from(requests.clone().map(ToContact::Request));
     frames.push(ToContact::Hello { service, version: WIRE_VERSION });
     let client = ClientId(key(50).public());
     let signature = key(50).sign(&channel_statement(service, client, &CHANNEL));
     frames.push(ToContact::Identify { client, signature });
     frames.push(ToContact::Refute { client, about: CommandId::opening(5) });
-    frames
+    frames.into_iter().map(ClientFrame::Basic).chain(requests.map(ClientFrame::Cosignable)).collect()
 }
 
 /// Sends a message of `corpus`, usually with changed bytes, and sometimes with a wrong length.
@@ -197,7 +198,7 @@ async fn connect_as_client(runtime: Arc<Runtime>, corpus: Arc<Vec<Encoding>>, mu
     let (mut frames, mut answers) = (0, 0);
     for _ in 0..FRAMES {
         // The contact may have closed the connection.
-        if send_changed::<ToContact>(&mut ours, &corpus, &mut dice).await.is_err() {
+        if send_changed::<ClientFrame>(&mut ours, &corpus, &mut dice).await.is_err() {
             break;
         }
         frames += 1;

@@ -5,6 +5,7 @@ pub mod command_times;
 mod failures;
 pub mod memory;
 pub(crate) mod proc;
+mod proofs;
 pub mod slot_times;
 pub(crate) mod stalls;
 pub(crate) mod waits;
@@ -19,6 +20,7 @@ use smr_replica::genesis::MEMBERS_MAX;
 use smr_wire::ReplicaId;
 
 use crate::metrics::command_times::CommandMeter;
+use crate::metrics::proofs::ProofCounters;
 
 /// A number that only grows.
 #[derive(Debug, Default)]
@@ -194,6 +196,7 @@ pub struct Metrics {
     pub counters: Counters,
     /// No field of [`Counters`], since programs may name all of those.
     pub(crate) aborts: Counter,
+    pub(crate) proofs: ProofCounters,
     pub(crate) commands: Arc<CommandMeter>,
     me: ReplicaId,
     /// With room for the largest group.
@@ -209,11 +212,18 @@ impl Metrics {
         Metrics {
             counters: Counters::default(),
             aborts: Counter::default(),
+            proofs: ProofCounters::default(),
             commands: Arc::new(CommandMeter::new()),
             me,
             peers,
             size: AtomicUsize::new(size),
         }
+    }
+
+    /// The counters of a status, by name.
+    pub(crate) fn report(&self) -> BTreeMap<String, u64> {
+        let proofs = self.proofs.report().map(|(proof, count)| (format!("replies_by_{proof}"), count));
+        self.counters.report().into_iter().chain(proofs).collect()
     }
 
     /// Reports on this number of members from now on.

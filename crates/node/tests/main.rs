@@ -2,6 +2,7 @@
 
 mod alone;
 mod common;
+mod cosigned;
 mod liveness;
 #[cfg(feature = "misbehave")]
 mod misbehave;

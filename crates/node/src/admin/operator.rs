@@ -531,7 +531,7 @@ impl NodeStatus {
                 answer_median_us: runtime.clients.admission.answer_median_us(),
                 ..runtime.metrics.commands.report()
             },
-            counters: runtime.metrics.counters.report(),
+            counters: runtime.metrics.report(),
             peers: runtime.metrics.peers(),
         }
     }

@@ -15,13 +15,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_replica::ConnectionId;
 use smr_wire::client::{CommandId, SESSION_WINDOW_MAX};
-use smr_wire::stream::{Answer, Push, SUBSCRIBED_MS};
-use smr_wire::{ClientId, FromContact, Hint, Reply, SessionId};
+use smr_wire::frames::Accepts;
+use smr_wire::stream::{Answer, SUBSCRIBED_MS};
+use smr_wire::{ClientId, FromContact, Hint, Outcome, SessionId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::admission::{Admission, Admitted};
 use super::incoming::Receiving;
+use super::message::ClientMessage;
 use super::outgoing::{RESERVE_BYTES, Sending};
 use super::session_limits::{Openings, Source};
 use super::socket::{Asked, Key, Socket, SocketId};
@@ -114,6 +116,7 @@ impl Clients {
             in_flight: BTreeMap::new(),
             speaks_for: BTreeSet::new(),
             answered: VecDeque::new(),
+            accepts: Accepts::ServiceKey,
             address,
             asked: None,
             opened: now,
@@ -140,6 +143,7 @@ impl Clients {
         socket: SocketId,
         client: ClientId,
         abouts: &[CommandId],
+        accepts: Accepts,
         now: Instant,
     ) -> Result<ConnectionId, TurnedAway> {
         let mut table = self.table();
@@ -153,7 +157,7 @@ impl Clients {
         let name = table.introduce(socket, client, now);
         if let (Some(first), Some(last)) = (abouts.iter().min(), abouts.iter().max()) {
             for about in abouts {
-                let asked = Asked { came: now, request: (*first, *last), place: None };
+                let asked = Asked { came: now, accepts, request: (*first, *last), place: None };
                 table.note(socket, (client, *about), asked, self.limits.askers_max);
             }
         }
@@ -174,7 +178,7 @@ impl Clients {
             let at = answered.iter().position(|key| *key == (client, about))?;
             answered.remove(at);
         }
-        self.begin(socket, client, &[about], now).ok()
+        self.begin(socket, client, &[about], Accepts::ServiceKey, now).ok()
     }
 
     /// Keeps the room of a request until its first reply, or until its last client has given up.
@@ -205,27 +209,29 @@ impl Clients {
         self.table().sockets.get(&socket).is_some_and(|socket| socket.is_waiting(now, &self.limits))
     }
 
-    /// Sends a reply to all connections that wait for it.
-    pub(crate) fn reply(&self, client: ConnectionId, reply: Reply) {
+    /// Sends a reply to all connections that wait for it, and accept its proof.
+    pub(crate) fn reply(&self, client: ConnectionId, reply: ClientMessage) {
+        let Some((about, outcome)) = reply.outcome() else { return };
         let mut table = self.table();
         let Some(client) = table.named.get(&client).copied() else { return };
-        if reply.about.session == Push::SESSION && reply.about == Push::about(reply.proof.slot()) {
+        if reply.is_push() {
             let subscribed = table.clients.get(&client).into_iter().flat_map(|client| &client.subscribed);
             return subscribed
                 .filter(|(_, read)| read.elapsed().as_millis() < SUBSCRIBED_MS.into())
                 .filter_map(|(id, _)| table.sockets.get(id))
+                .filter(|socket| reply.suits(socket.accepts))
                 .for_each(|socket| socket.outbox.offer(&reply));
         }
-        if reply.about.session == SessionId(0) {
-            self.openings.answered(client, reply.about, &reply.outcome);
+        if about.session == SessionId(0) {
+            self.openings.answered(client, about, outcome);
         }
-        let askers = table.settle((client, reply.about));
-        if matches!(&reply.outcome, smr_wire::Outcome::Answer(answer) if Answer::is_page(answer))
+        let askers = table.settle((client, about), &reply);
+        if matches!(outcome, Outcome::Answer(answer) if Answer::is_page(answer))
             && let Some(client) = table.clients.get_mut(&client)
         {
             client.subscribed.extend(askers.iter().map(|socket| (*socket, Instant::now())));
         }
-        table.send(askers, FromContact::Reply(reply));
+        table.send(askers, reply);
     }
 
     /// Sends a hint about a request, or about all requests of a client, to all connections that wait for the
@@ -240,7 +246,7 @@ impl Clients {
             Some(about) => table.take_back((client, about)),
             None => table.take_back_all(client),
         };
-        table.send(askers, FromContact::Hint { about, hint });
+        table.send(askers, FromContact::Hint { about, hint }.into());
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -327,6 +333,7 @@ impl Table {
             askers.push(id);
         }
         if let Some(socket) = self.sockets.get_mut(&id) {
+            socket.accepts = socket.accepts.max(asked.accepts);
             socket.in_flight.insert(key, asked);
         }
         if let Some(socket) = displaced.and_then(|other| self.sockets.get_mut(&other)) {
@@ -336,7 +343,7 @@ impl Table {
     }
 
     /// Sends a message on these connections. If a queue is closed, the task of its connection notices that.
-    fn send(&self, sockets: Vec<SocketId>, message: FromContact) {
+    fn send(&self, sockets: Vec<SocketId>, message: ClientMessage) {
         // The last connection, which usually is the only one, gets the message without a copy.
         for (message, id) in std::iter::repeat_n(message, sockets.len()).zip(sockets) {
             if let Some(socket) = self.sockets.get(&id) {
@@ -345,10 +352,19 @@ impl Table {
         }
     }
 
-    /// Notes the reply to `key`. Returns the connections that waited for it.
-    fn settle(&mut self, key: Key) -> Vec<SocketId> {
-        let askers = self.clients.get_mut(&key.0).and_then(|client| client.askers.remove(&key.1));
-        let askers = askers.unwrap_or_default();
+    /// Notes the reply to `key`. Returns the connections that waited for it. Those that need another proof
+    /// keep waiting, since the event loop has yet to answer their requests.
+    fn settle(&mut self, key: Key, reply: &ClientMessage) -> Vec<SocketId> {
+        let Some(client) = self.clients.get_mut(&key.0) else { return Vec::new() };
+        let mut askers = client.askers.remove(&key.1).unwrap_or_default();
+        let needs_another = |id: &mut SocketId| {
+            let asked = self.sockets.get(id).and_then(|socket| socket.in_flight.get(&key));
+            asked.is_some_and(|asked| !reply.suits(asked.accepts))
+        };
+        let others = Vec::from_iter(askers.extract_if(.., needs_another));
+        if !others.is_empty() {
+            client.askers.insert(key.1, others);
+        }
         for id in &askers {
             let asked = self.sockets.get_mut(id).and_then(|socket| {
                 if socket.answered.len() >= ANSWERED_MAX {
@@ -433,9 +449,13 @@ mod tests {
     use super::*;
     use crate::clients::outgoing::tests::take;
     use smr_crypto::{Digest, PublicKey, merkle, threshold::ServiceSignature};
-    use smr_wire::{Outcome, ReplyProof, RequestNumber, Slot};
+    use smr_wire::cosigned::{Branch, CosignedProof, CosignedReply};
+    use smr_wire::frames::ContactFrame;
+    use smr_wire::reply_keys::{ReplyKeyCertificate, ReplyKeys};
+    use smr_wire::{Epoch, Reply, ReplyProof, RequestNumber, ServiceId, Slot};
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+    const ANY: Accepts = Accepts::ReplyKeys;
     const ALICE: ClientId = ClientId(PublicKey([1; 32]));
 
     fn limits() -> Limits {
@@ -450,10 +470,23 @@ mod tests {
         numbers.map(about).collect()
     }
 
-    fn reply(number: u64) -> Reply {
+    fn reply(number: u64) -> ClientMessage {
         let path = merkle::Path { index: 0, count: 1, siblings: Vec::new() };
         let proof = ReplyProof::Certified { slot: Slot(1), path, signature: ServiceSignature([0; 96]) };
-        Reply { about: about(number), outcome: Outcome::Answer(Vec::new()), proof }
+        Reply { about: about(number), outcome: Outcome::Answer(Vec::new()), proof }.into()
+    }
+
+    fn cosigned(number: u64) -> ClientMessage {
+        let path = merkle::Path { index: 0, count: 1, siblings: Vec::new() };
+        let proof = CosignedProof::Block(Branch { slot: Slot(1), path, signatures: Vec::new() });
+        let reply = CosignedReply { about: about(number), outcome: Outcome::Answer(Vec::new()), proof };
+        let service = ServiceId(Digest::default());
+        let keys =
+            ReplyKeys { service, epoch: Epoch(1), write_threshold: 2, read_threshold: 3, keys: vec![] };
+        ClientMessage::cosigned(
+            reply,
+            Arc::new(ReplyKeyCertificate { keys, signature: ServiceSignature([0; 96]) }),
+        )
     }
 
     fn open(clients: &Clients, address: IpAddr) -> Option<(SocketId, Arc<Sending>)> {
@@ -463,12 +496,28 @@ mod tests {
     /// The messages on a socket so far: `true` for a reply, and the number of its command.
     async fn said(outbox: &Sending) -> Vec<(bool, Option<u64>)> {
         let said = take(outbox).await.unwrap();
-        let read = |message: FromContact| match message {
-            FromContact::Reply(reply) => Some((true, Some(reply.about.number.0))),
-            FromContact::Hint { about, .. } => Some((false, about.map(|about| about.number.0))),
-            FromContact::Welcome { .. } | FromContact::Addresses(_) => None,
+        let read = |frame: ContactFrame| match frame {
+            ContactFrame::Basic(FromContact::Reply(Reply { about, .. }))
+            | ContactFrame::Cosigned(CosignedReply { about, .. }) => Some((true, Some(about.number.0))),
+            ContactFrame::Basic(FromContact::Hint { about, .. }) => {
+                Some((false, about.map(|about| about.number.0)))
+            }
+            _ => None,
         };
         said.into_iter().filter_map(read).collect()
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_needs_the_service_key_waits_beyond_a_cosigned_reply() {
+        let (clients, now) = (Clients::new(&limits()), Instant::now());
+        let [(name, quick), (_, proven)] = [ANY, Accepts::ServiceKey].map(|accepts| {
+            let (socket, outbox) = open(&clients, HERE).unwrap();
+            (clients.begin(socket, ALICE, &abouts(7..=7), accepts, now).unwrap(), outbox)
+        });
+        clients.reply(name, cosigned(7));
+        assert_eq!((said(&quick).await, said(&proven).await), (vec![(true, Some(7))], vec![]));
+        clients.reply(name, reply(7));
+        assert_eq!((said(&quick).await, said(&proven).await), (vec![], vec![(true, Some(7))]));
     }
 
     #[tokio::test]
@@ -478,9 +527,9 @@ mod tests {
         let (alice, hers) = open(&clients, HERE).unwrap();
         let (thief, his) = open(&clients, HERE).unwrap();
         let (third, its) = open(&clients, HERE).unwrap();
-        let name = clients.begin(alice, ALICE, &abouts(7..=7), now).unwrap();
-        assert_eq!(clients.begin(thief, ALICE, &abouts(7..=7), now), Ok(name));
-        assert_eq!(clients.begin(third, ALICE, &abouts(7..=7), now), Ok(name));
+        let name = clients.begin(alice, ALICE, &abouts(7..=7), ANY, now).unwrap();
+        assert_eq!(clients.begin(thief, ALICE, &abouts(7..=7), ANY, now), Ok(name));
+        assert_eq!(clients.begin(third, ALICE, &abouts(7..=7), ANY, now), Ok(name));
         assert_eq!(said(&his).await, [(false, Some(7))], "displaced, and notified");
         assert!(clients.close(third).is_empty(), "others speak for her");
         clients.reply(name, reply(7));
@@ -498,16 +547,16 @@ mod tests {
         let clients = Clients::new(&limits);
         let (one, ones) = open(&clients, HERE).unwrap();
         let (two, twos) = open(&clients, HERE).unwrap();
-        let name = clients.begin(one, ALICE, &abouts(1..=5), now).unwrap();
-        clients.begin(one, ALICE, &abouts(6..=6), now).unwrap();
-        clients.begin(two, ALICE, &abouts(1..=3), now).unwrap();
+        let name = clients.begin(one, ALICE, &abouts(1..=5), ANY, now).unwrap();
+        clients.begin(one, ALICE, &abouts(6..=6), ANY, now).unwrap();
+        clients.begin(two, ALICE, &abouts(1..=3), ANY, now).unwrap();
         clients.hint(name, Some(about(1)), Hint::Busy);
         assert_eq!((said(&ones).await, said(&twos).await), (vec![(false, Some(1))], vec![(false, Some(1))]));
         assert!(
             clients.is_waiting(one, now) && !clients.is_waiting(two, now),
             "another request is still on its way"
         );
-        clients.begin(two, ALICE, &abouts(1..=3), now).unwrap();
+        clients.begin(two, ALICE, &abouts(1..=3), ANY, now).unwrap();
         clients.hint(name, None, Hint::NotReady);
         assert_eq!((said(&ones).await, said(&twos).await), (vec![(false, None)], vec![(false, None)]));
         assert!(!clients.is_waiting(one, now) && !clients.is_waiting(two, now));
@@ -539,7 +588,7 @@ mod tests {
         let limits = Limits { clients_max: 1, ..limits() };
         let (clients, now) = (Clients::new(&limits), Instant::now());
         let ask = |Opened { socket, outbox, .. }, now| {
-            let name = clients.begin(socket, ALICE, &abouts(1..=1), now).unwrap();
+            let name = clients.begin(socket, ALICE, &abouts(1..=1), ANY, now).unwrap();
             clients.reply(name, reply(1));
             outbox
         };
@@ -563,7 +612,7 @@ mod tests {
         let crowd = [(); 2].map(|()| open(1, now));
         let quiet = open(2, now);
         for socket in crowd {
-            clients.begin(socket, ALICE, &abouts(1..=1), now).unwrap();
+            clients.begin(socket, ALICE, &abouts(1..=1), ANY, now).unwrap();
         }
         let newcomer = open(3, now + limits.client_quiet);
         assert!(!clients.has(quiet));
@@ -581,9 +630,9 @@ mod tests {
         let open = |now| clients.open(HERE, now);
         let [(waits, _), (asked, outbox), _held] =
             [(); 3].map(|()| open(now).unwrap()).map(|opened| (opened.socket, opened.outbox));
-        let alice = clients.begin(waits, ALICE, &abouts(1..=1), now).unwrap();
+        let alice = clients.begin(waits, ALICE, &abouts(1..=1), ANY, now).unwrap();
         let bob = ClientId(PublicKey([2; 32]));
-        let name = clients.begin(asked, bob, &abouts(1..=1), now).unwrap();
+        let name = clients.begin(asked, bob, &abouts(1..=1), ANY, now).unwrap();
         clients.reply(name, reply(1));
         write(&outbox).await;
         assert!(open(now).is_none(), "all have just come");
@@ -601,7 +650,7 @@ mod tests {
         let clients = Clients::new(&limits);
         let (socket, _) = open(&clients, HERE).unwrap();
         let now = Instant::now();
-        let begin = |client, numbers, now| clients.begin(socket, client, &abouts(numbers), now);
+        let begin = |client, numbers, now| clients.begin(socket, client, &abouts(numbers), ANY, now);
         let name = begin(ALICE, 1..=2, now).unwrap();
         assert_eq!(begin(ALICE, 1..=2, now), Ok(name), "a repeat needs no room");
         assert_eq!(begin(ALICE, 3..=3, now), Err(TurnedAway::Requests));

@@ -10,11 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_transport::frame::add_frame;
+use smr_wire::frames::SentCertificate;
 use smr_wire::{FromContact, Hint};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::message::ClientMessage;
 use super::socket::Ended;
 use crate::net::limits::Limits;
 use crate::net::outbox::{Outbox, OutboxLimits, Put};
@@ -39,7 +41,7 @@ pub(crate) struct Sending {
 }
 
 struct Queued {
-    message: FromContact,
+    message: ClientMessage,
     _reserved: Option<OwnedSemaphorePermit>,
 }
 
@@ -57,28 +59,29 @@ impl Sending {
     }
 
     /// Queues a message, or `Busy` in place of a reply without room.
-    pub(crate) fn say(&self, message: FromContact) -> Put {
-        let bytes = smr_wire::encoded_len(&message);
+    pub(crate) fn say(&self, message: impl Into<ClientMessage>) -> Put {
+        let message: ClientMessage = message.into();
+        let bytes = smr_wire::encoded_len(&message.frame);
         let mut reserved = None;
-        if let FromContact::Reply(reply) = &message
+        if let Some((about, _)) = message.outcome()
             && self.outbox.size().bytes + bytes > self.own.bytes_max
         {
             let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
             reserved = self.reserve.clone().try_acquire_many_owned(permits).ok();
             if reserved.is_none() {
-                return self.say(FromContact::Hint { about: Some(reply.about), hint: Hint::Busy });
+                return self.say(FromContact::Hint { about: Some(about), hint: Hint::Busy });
             }
         }
         self.outbox.put_or_close(Queued { message, _reserved: reserved }, bytes)
     }
 
     /// Queues a push while half of the client's own room is free. The client reads the events that it misses.
-    pub(crate) fn offer(&self, push: &smr_wire::Reply) {
+    pub(crate) fn offer(&self, push: &ClientMessage) {
         let size = self.outbox.size();
         if size.frames < self.own.frames_max / 2
-            && size.bytes + smr_wire::encoded_len(push) <= self.own.bytes_max / 2
+            && size.bytes + smr_wire::encoded_len(&push.frame) <= self.own.bytes_max / 2
         {
-            self.say(FromContact::Reply(push.clone()));
+            self.say(push.clone());
         }
     }
 
@@ -104,11 +107,13 @@ impl Sending {
 
     /// Writes messages until the queue is closed, or the connection breaks or stalls.
     pub(crate) async fn write_all<W: AsyncWrite + Unpin>(&self, mut writer: W) -> Ended {
+        let mut sent = SentCertificate::default();
         while let Some(messages) = self.outbox.take(WRITE_BYTES).await {
             self.taken.notify_one();
+            let bytes = frames_of(messages, &mut sent);
             let written = tokio::select! {
                 biased;
-                written = self.write(&mut writer, messages) => written,
+                written = self.write(&mut writer, &bytes) => written,
                 // Otherwise a client that does not read would keep a connection that another one replaced.
                 () = self.outbox.closed() => break,
             };
@@ -122,13 +127,7 @@ impl Sending {
         Ended::Lagging
     }
 
-    async fn write<W: AsyncWrite + Unpin>(&self, writer: &mut W, messages: Vec<Queued>) -> io::Result<()> {
-        let length = messages.iter().map(|queued| 4 + smr_wire::encoded_len(&queued.message)).sum();
-        let mut bytes = Vec::with_capacity(length);
-        for queued in messages {
-            add_frame(&mut bytes, |bytes| smr_wire::encode_onto(bytes, &queued.message));
-        }
-        let mut rest = &bytes[..];
+    async fn write<W: AsyncWrite + Unpin>(&self, writer: &mut W, mut rest: &[u8]) -> io::Result<()> {
         while !rest.is_empty() {
             if timeout(self.stall_max, writer.write_buf(&mut rest)).await?? == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
@@ -138,12 +137,25 @@ impl Sending {
     }
 }
 
+fn frames_of(messages: Vec<Queued>, sent: &mut SentCertificate) -> Vec<u8> {
+    let length = messages.iter().map(|queued| 4 + smr_wire::encoded_len(&queued.message.frame)).sum();
+    let mut bytes = Vec::with_capacity(length);
+    for Queued { message, .. } in messages {
+        let certificate = message.certificate.and_then(|certificate| sent.update(&certificate));
+        for frame in certificate.iter().chain([&message.frame]) {
+            add_frame(&mut bytes, |bytes| smr_wire::encode_onto(bytes, frame));
+        }
+    }
+    bytes
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use std::pin::pin;
 
     use smr_transport::frame::read_frame;
     use smr_wire::client::CommandId;
+    use smr_wire::frames::ContactFrame;
     use smr_wire::{Outcome, Reply, ReplyProof, RequestNumber, SessionId, Slot};
     use tokio::io::duplex;
 
@@ -168,9 +180,9 @@ pub(crate) mod tests {
     }
 
     /// The waiting messages, which count as being written until the next call; `None` if the queue is closed.
-    pub(crate) async fn take(sending: &Sending) -> Option<Vec<FromContact>> {
+    pub(crate) async fn take(sending: &Sending) -> Option<Vec<ContactFrame>> {
         let taken = timeout(Duration::ZERO, sending.outbox.take(usize::MAX)).await.unwrap_or(Some(vec![]))?;
-        Some(taken.into_iter().map(|queued| queued.message).collect())
+        Some(taken.into_iter().map(|queued| queued.message.frame).collect())
     }
 
     #[tokio::test]
@@ -197,12 +209,14 @@ pub(crate) mod tests {
         (0..20).for_each(|number| assert_eq!(slow.say(reply(number, LARGE)), Put::Queued));
         assert_eq!(other.say(reply(0, LARGE)), Put::Queued);
         assert!(slow.is_congested() && !other.is_congested());
-        assert!(take(&other).await == Some(vec![reply(0, LARGE)]));
+        assert!(take(&other).await == Some(vec![reply(0, LARGE).into()]));
         let said = take(&slow).await.unwrap();
         // Ten replies fit into the memory of the connection.
-        assert!(said[..15].iter().all(|message| matches!(message, FromContact::Reply(_))));
+        assert!(
+            said[..15].iter().all(|message| matches!(message, ContactFrame::Basic(FromContact::Reply(_))))
+        );
         let about = Some(CommandId { session: SessionId(1), number: RequestNumber(15) });
-        assert_eq!((said.len(), &said[15]), (20, &FromContact::Hint { about, hint: Hint::Busy }));
+        assert_eq!((said.len(), &said[15]), (20, &FromContact::Hint { about, hint: Hint::Busy }.into()));
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use smr_wire::ClientId;
 use smr_wire::client::CommandId;
+use smr_wire::frames::Accepts;
 use tokio::time::Instant;
 
 use super::admission::Admitted;
@@ -26,6 +27,8 @@ pub(crate) struct Socket {
     pub(crate) speaks_for: BTreeSet<ClientId>,
     /// The last commands that were answered here. The client may find the signature of such a reply wrong.
     pub(crate) answered: VecDeque<Key>,
+    /// The most that any request has accepted. A client of an earlier release cannot read a cosigned push.
+    pub(crate) accepts: Accepts,
     pub(crate) address: IpAddr,
     /// Time of the last request.
     pub(crate) asked: Option<Instant>,
@@ -34,6 +37,7 @@ pub(crate) struct Socket {
 
 pub(crate) struct Asked {
     pub(crate) came: Instant,
+    pub(crate) accepts: Accepts,
     /// The room of the request, which all its commands share.
     pub(crate) place: Option<Arc<Admitted>>,
     /// First and last command of the request. A hint is about a whole request.

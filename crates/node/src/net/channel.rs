@@ -9,8 +9,9 @@ use smr_crypto::{Digest, PublicKey};
 use smr_replica::Version;
 use smr_transport::dial::{self, dial};
 use smr_transport::tls::{
-    self, ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED, ALPN_OPERATOR, ALPN_PEER,
-    Arrival, ChannelKey, ClientConfig, ClientStream, Expect, ServerConfig, ServerStream,
+    self, ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED,
+    ALPN_OPERATOR, ALPN_PEER, Arrival, ChannelKey, ClientConfig, ClientStream, Expect, ServerConfig,
+    ServerStream,
 };
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -83,17 +84,18 @@ pub(crate) enum Hears {
 #[derive(Clone)]
 pub(crate) struct Acceptor {
     first: Arc<ServerConfig>,
-    /// Also offers clients to send deadlines, to hear of new addresses, and to be known by their channel.
+    /// Also offers clients to send deadlines, to hear of new addresses, and to be known by their channel. It
+    /// offers cosigned replies before the service gives any, so an upgrade needs no new connections.
     known: Arc<ServerConfig>,
 }
 
 impl Acceptor {
     pub(crate) fn new(own: &ChannelKey) -> Acceptor {
         let [peer, client, operator] = ROLES.map(Role::alpn);
-        let [known, addresses, timed] = LATER;
+        let [cosigned, known, addresses, timed] = LATER;
         Acceptor {
             first: tls::server_config(own, &[peer, client, operator]),
-            known: tls::server_config(own, &[peer, known, addresses, timed, client, operator]),
+            known: tls::server_config(own, &[peer, cosigned, known, addresses, timed, client, operator]),
         }
     }
 
@@ -108,7 +110,9 @@ impl Acceptor {
         let (stream, peer) = timeout(time_limit, arrived.arrival.accept(config)).await??;
         let role = role(|role| role.alpn() == peer.alpn || is_later(*role, &peer.alpn))?;
         let hears = match &*peer.alpn {
-            ALPN_CLIENT_KNOWN => Hears::AddressesAsKnown(Digest(tls::channel_secret(stream.get_ref().1)?)),
+            ALPN_CLIENT_KNOWN | ALPN_CLIENT_COSIGNED => {
+                Hears::AddressesAsKnown(Digest(tls::channel_secret(stream.get_ref().1)?))
+            }
             ALPN_CLIENT_ADDRESSES => Hears::Addresses,
             _ => Hears::Usual,
         };
@@ -117,7 +121,7 @@ impl Acceptor {
 }
 
 /// The later protocols of clients, the latest first.
-const LATER: [&str; 3] = [ALPN_CLIENT_KNOWN, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_TIMED];
+const LATER: [&str; 4] = [ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_TIMED];
 
 fn is_later(role: Role, alpn: &str) -> bool {
     role == Role::Client && LATER.contains(&alpn)

@@ -13,6 +13,7 @@ use smr_consensus::{Entry, Refused};
 use smr_crypto::Signature;
 use smr_replica::{ConnectionId, Event};
 use smr_wire::client::{CommandId, FaultModel, WIRE_VERSION, channel_statement};
+use smr_wire::frames::{Accepts, ClientFrame};
 use smr_wire::{Call, ClientId, FromContact, Hint, Request, ServiceId, ToContact};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{Notify, watch};
@@ -190,8 +191,13 @@ async fn next_frame<R: AsyncRead + Unpin>(
 }
 
 async fn take_frame(connection: &Connection<'_>, bytes: &[u8], shown: &mut Shown) -> Result<(), Ended> {
-    match smr_wire::decode(bytes, connection.runtime.limits.client_frames.bytes_max) {
-        Ok(ToContact::Hello { service, version }) => {
+    let (message, accepts) = match smr_wire::decode(bytes, connection.runtime.limits.client_frames.bytes_max)
+    {
+        Ok(frame) => ClientFrame::into_parts(frame),
+        Err(error) => return refuse(connection, error.to_string()),
+    };
+    match message {
+        ToContact::Hello { service, version } => {
             if !shown.hello {
                 await_certificate(connection.runtime).await;
             }
@@ -199,16 +205,16 @@ async fn take_frame(connection: &Connection<'_>, bytes: &[u8], shown: &mut Shown
             shown.hello = true;
             Ok(())
         }
-        Ok(_) if !shown.hello => refuse(connection, "a connection begins with Hello"),
-        Ok(ToContact::Request(request)) => take_request(connection, request, bytes.len(), shown).await,
-        Ok(ToContact::Identify { client, signature }) => {
+        _ if !shown.hello => refuse(connection, "a connection begins with Hello"),
+        ToContact::Request(request) => take_request(connection, request, accepts, bytes.len(), shown).await,
+        ToContact::Identify { client, signature } => {
             if !proves(connection, client, &signature) {
                 return refuse(connection, "the signature for the channel is not the client's");
             }
             shown.client = Some(client);
             Ok(())
         }
-        Ok(ToContact::Refute { client, about }) => {
+        ToContact::Refute { client, about } => {
             // A client that has sent no request here gets no replies of others.
             match connection.runtime.clients.again(connection.socket, client, about, Instant::now()) {
                 Some(name) => {
@@ -218,7 +224,6 @@ async fn take_frame(connection: &Connection<'_>, bytes: &[u8], shown: &mut Shown
                 None => Ok(()),
             }
         }
-        Err(error) => refuse(connection, error.to_string()),
     }
 }
 
@@ -261,6 +266,7 @@ fn proves(connection: &Connection<'_>, client: ClientId, signature: &Signature) 
 async fn take_request(
     connection: &Connection<'_>,
     request: Request,
+    accepts: Accepts,
     bytes: usize,
     shown: &mut Shown,
 ) -> Result<(), Ended> {
@@ -306,7 +312,7 @@ async fn take_request(
         return say(Hint::Unacceptable(why));
     }
     runtime.checking.prepare(envelopes).await;
-    let name = match runtime.clients.begin(connection.socket, client, &abouts, Instant::now()) {
+    let name = match runtime.clients.begin(connection.socket, client, &abouts, accepts, Instant::now()) {
         Ok(name) => name,
         Err(turned_away) => {
             if turned_away == TurnedAway::Openings {
@@ -320,7 +326,7 @@ async fn take_request(
         queue(runtime, Event::Relies(name), 0).await?;
         shown.relies = Some(name);
     }
-    let (bytes, event) = (entry.bytes(), Event::Request { connection: name, entry });
+    let (bytes, event) = (entry.bytes(), Event::Request { connection: name, entry, accepts });
     let Some(session) = closes else {
         runtime.clients.keep(connection.socket, client, &abouts, place);
         return queue(runtime, event, bytes).await;

@@ -78,11 +78,19 @@ impl Liar {
         match (self.how, effect) {
             (
                 Misbehaviour::StaySilent,
-                Effect::Send { .. } | Effect::Broadcast(_) | Effect::Reply { .. } | Effect::Hint { .. },
+                Effect::Send { .. }
+                | Effect::Broadcast(_)
+                | Effect::Reply { .. }
+                | Effect::Cosigned { .. }
+                | Effect::Hint { .. },
             ) => None,
             (Misbehaviour::ForgeReplies, Effect::Reply { connection, mut reply }) => {
                 reply.outcome = Outcome::Answer(b"forged".to_vec());
                 Some(Effect::Reply { connection, reply })
+            }
+            (Misbehaviour::ForgeReplies, Effect::Cosigned { connection, mut reply, certificate }) => {
+                reply.outcome = Outcome::Answer(b"forged".to_vec());
+                Some(Effect::Cosigned { connection, reply, certificate })
             }
             (Misbehaviour::Equivocate, Effect::Broadcast(Message::Consensus(Ordering::Pbft(said)))) => {
                 let others = self.runtime.voters().members().filter(|to| *to != self.runtime.me);

@@ -258,6 +258,8 @@ fn of_metrics(page: &mut Exposition, metrics: &Metrics) {
     }
     page.counter("smrcloud_aborts_total", "Times that the log has aborted unconfirmed slots.")
         .is(metrics.aborts.get());
+    let mut proofs = page.counter("smrcloud_reply_proofs_total", "Replies handed to connections, by proof.");
+    metrics.proofs.report().iter().for_each(|(proof, count)| proofs.value(&[("proof", proof)], count));
     let peers = metrics.peers();
     let mut connected =
         page.gauge("smrcloud_peer_connected", "Whether the links to and from the peer are up.");

@@ -22,6 +22,7 @@ use super::readers::Readers;
 use super::system_commands::Looker;
 use super::timers::Timers;
 use crate::alarm::Ended;
+use crate::clients::message::ClientMessage;
 use crate::clock::clock;
 use crate::dir::identity::change_keys;
 use crate::metrics::RefusalKind;
@@ -392,10 +393,15 @@ impl EventLoop {
             None => event,
         };
         let event = match event {
-            Event::Request { connection, entry } => {
-                Event::of_request(connection, entry, self.execution.host())
+            Event::Request { connection, entry, accepts } => {
+                Event::of_request(connection, entry, accepts, self.execution.host())
             }
-            Event::SnapshotRead(_) => Event::SnapshotRead(self.readers.take_ended()),
+            Event::Peer(_) => self.replica.classify(event, self.execution.host()),
+            Event::SnapshotRead(_) => {
+                let outcomes = self.readers.take_ended();
+                self.count_reads(outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).count());
+                Event::SnapshotRead(outcomes)
+            }
             other => other.with_end(self.execution.host()),
         };
         let event = self.execution.note(event);
@@ -420,6 +426,19 @@ impl EventLoop {
             self.pass(effect);
         }
         self.effects = effects;
+    }
+
+    fn reply(&self, connection: smr_replica::ConnectionId, reply: ClientMessage) {
+        self.runtime.metrics.counters.replies.one();
+        self.runtime.metrics.proofs.count(&reply.frame);
+        self.runtime.clients.reply(connection, reply);
+    }
+
+    /// Where machines may lie, several replicas run a read. It counts once, with the reply of its contact.
+    fn count_reads(&self, count: usize) {
+        if self.replica.group().model == smr_wire::client::FaultModel::Crash {
+            self.runtime.metrics.counters.reads_at_rest.add(count as u64);
+        }
     }
 
     /// Performs an effect, or holds it until the promises before it are on disk.
@@ -519,7 +538,7 @@ impl EventLoop {
             }
             Effect::Read { slot, requests, commands } => {
                 let answers = self.execution.host().read_at_rest(slot, &commands);
-                self.runtime.metrics.counters.reads_at_rest.add(answers.len() as u64);
+                self.count_reads(answers.len());
                 self.runtime.sources.results.put(Event::Read { slot, requests, answers });
             }
             Effect::ReadSnapshot { point, commands } => {
@@ -570,9 +589,12 @@ impl EventLoop {
                     results.put(Event::Snapshot { slot, turn, state });
                 });
             }
-            Effect::Reply { connection, reply } => {
-                self.runtime.metrics.counters.replies.one();
-                self.runtime.clients.reply(connection, reply);
+            Effect::Reply { connection, reply } => self.reply(connection, reply.into()),
+            Effect::Cosigned { connection, reply, certificate } => {
+                if let smr_wire::cosigned::CosignedProof::Read(_) = reply.proof {
+                    self.runtime.metrics.counters.reads_at_rest.one();
+                }
+                self.reply(connection, ClientMessage::cosigned(reply, certificate));
             }
             Effect::Hint { connection, about, hint } => {
                 self.runtime.metrics.counters.hints.one();
