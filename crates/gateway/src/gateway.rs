@@ -12,6 +12,7 @@ use smr_client::connect::BadClient;
 use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
+use smr_wire::frames::Accepts;
 use smr_wire::idempotency::Acknowledgement;
 use smr_wire::web::Sealed;
 use smr_wire::{ClientId, Descriptor};
@@ -26,7 +27,7 @@ use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
 use crate::quoted_keys::SpelledKey;
 use crate::receipts::{Receipts, receipt};
-use crate::sessions::{Ended, Sessions};
+use crate::sessions::{Ended, Sessions, Terms, suits};
 use crate::windows::{Place, SESSIONS, Windows};
 use crate::words::command_of;
 
@@ -142,14 +143,21 @@ impl Gateway {
             return Err(Code::Invalid.because("the command is an envelope; a public gateway takes those"));
         }
         self.check_size(command.len(), call.key).await?;
-        let proven = match self.begin_or_join(command, call.key, call.deadline)? {
-            Accepted::Began(attempt) => attempt.answer().await,
+        let accepts = if call.wants_proof { Accepts::ServiceKey } else { Accepts::ReplyKeys };
+        let terms = Terms { limit: call.deadline, accepts };
+        let proven = match self.begin_or_join(command, call.key, terms)? {
+            Accepted::Began(mut attempt) => {
+                attempt.ended().await.outcome.map_err(|failure| Error::from(&failure))
+            }
             Accepted::Repeated(task) => task.await.unwrap_or_else(|_| Err(Error::from(&Failure::Abandoned))),
-            Accepted::Joined(attempt) => timeout(call.deadline, attempt.answer())
-                .await
-                .map_err(|_| Code::Unknown.because("an earlier call with this idempotency key still runs"))?,
+            Accepted::Joined(attempt, command) => self.join(attempt, command, terms).await,
         };
         let proven = proven.map_err(|error| error.in_service(name))?;
+        if !suits(&proven, accepts) {
+            return Err(Code::Unknown.because(
+                "the command has run, but the service has not proven its reply; repeat it without `proof`",
+            ));
+        }
         self.room_for_reply(proven.outcome.len(), call.deadline.saturating_sub(began.elapsed())).await?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
         Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
@@ -223,11 +231,12 @@ impl Gateway {
         self: &Arc<Self>,
         command: Vec<u8>,
         key: Option<SpelledKey>,
-        limit: Duration,
+        terms: Terms,
     ) -> Result<Accepted, Error> {
         let keyed = key.map(|key| (key.bare, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
         let mut state = self.state();
         let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?.cloned();
+        let take_place = |state: &mut State| state.windows.take_accepting(&command, terms.accepts);
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
                 Some(ended) if ended.is_in_doubt() => (earlier.session, Work::Again(Box::new(ended.clone()))),
@@ -235,19 +244,19 @@ impl Gateway {
                     if ended.key.is_some()
                         && let Some(key) = key =>
                 {
-                    let place = state.windows.take(&command).ok_or_else(|| Code::Unknown.because(FULL))?;
-                    let repeat = Arc::clone(self).repeat(place, key.bare, ended.clone(), command, limit);
+                    let place = take_place(&mut state).ok_or_else(|| Code::Unknown.because(FULL))?;
+                    let repeat = Arc::clone(self).repeat(place, key.bare, earlier.clone(), command, terms);
                     return Ok(Accepted::Repeated(tokio::spawn(repeat)));
                 }
-                _ => return Ok(Accepted::Joined(earlier.clone())),
+                _ => return Ok(Accepted::Joined(earlier.clone(), command)),
             }
         } else {
-            let place = state.windows.take(&command).ok_or_else(|| Code::Busy.because(FULL))?;
+            let place = take_place(&mut state).ok_or_else(|| Code::Busy.because(FULL))?;
             (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
         let is_read = matches!(work, Work::First(place) if place.is_read);
-        let attempt = Attempt { session, outcome, deadline: (!is_read).then_some(limit) };
+        let attempt = Attempt { session, outcome, deadline: (!is_read).then_some(terms.limit) };
         if !is_read {
             self.send_receipts(&mut state, &command);
         }
@@ -257,9 +266,9 @@ impl Gateway {
         let gateway = Arc::clone(self);
         tokio::spawn(async move {
             let ended = match work {
-                Work::Again(earlier) => gateway.sessions.ask_again(session, *earlier, command, limit).await,
+                Work::Again(earlier) => gateway.sessions.ask_again(session, *earlier, command, terms).await,
                 Work::First(place) => {
-                    let ended = gateway.sessions.call(session, key, command, limit).await;
+                    let ended = gateway.sessions.call(session, key, command, terms).await;
                     let windows = &mut gateway.state().windows;
                     ended.outcome.iter().for_each(|proven| windows.note_reply(place, proven.proof.slot()));
                     windows.release(place);
@@ -284,20 +293,39 @@ impl Gateway {
         }
     }
 
+    /// Takes the outcome of an earlier attempt.
+    async fn join(&self, mut attempt: Attempt, command: Vec<u8>, terms: Terms) -> Result<Proven, Error> {
+        let began = Instant::now();
+        let ended = timeout(terms.limit, attempt.ended())
+            .await
+            .map_err(|_| Code::Unknown.because("an earlier call with this idempotency key still runs"))?;
+        let outcome = self.sessions.outcome_for(attempt.session, ended, command, terms.since(began)).await;
+        outcome.map_err(|failure| Error::from(&failure))
+    }
+
     /// Sends the repeat of a call that has ended to the service. It runs if a restore has lost the call.
     async fn repeat(
         self: Arc<Self>,
         place: Place,
         key: Key,
-        first: Ended,
+        mut attempt: Attempt,
         command: Vec<u8>,
-        limit: Duration,
+        terms: Terms,
     ) -> Result<Proven, Error> {
-        let (client, kept) = (self.sessions.client(place.session), self.sessions.kept);
-        let repeat = client.call_once_within(first.key.unwrap_or(key), kept, command, limit).await;
+        let (first, began) = (attempt.ended().await, Instant::now());
+        let (client, kept) = (self.sessions.accepting(place.session, terms.accepts), self.sessions.kept);
+        let repeat =
+            client.call_once_within(first.key.unwrap_or(key), kept, command.clone(), terms.limit).await;
         self.state().windows.release(place);
         if first.is_confirmed_by(&repeat) {
-            return first.outcome.map_err(|failure| Error::from(&failure));
+            return match (&first.outcome, repeat) {
+                (Ok(answer), Ok(proven)) if !suits(answer, terms.accepts) => Ok(proven),
+                _ => {
+                    let outcome =
+                        self.sessions.outcome_for(attempt.session, first, command, terms.since(began));
+                    outcome.await.map_err(|failure| Error::from(&failure))
+                }
+            };
         }
         if repeat.is_ok() {
             self.state().keys.forget_ended(key);
@@ -395,8 +423,8 @@ pub(crate) struct State {
 enum Accepted {
     /// The attempt ends by the caller's deadline.
     Began(Attempt),
-    /// The attempt has the deadline of an earlier caller, or has ended.
-    Joined(Attempt),
+    /// The attempt has the deadline of an earlier caller, or has ended. A proof may need the command again.
+    Joined(Attempt, Vec<u8>),
     /// An earlier attempt has ended, and the service is asked whether it still has the command.
     Repeated(JoinHandle<Result<Proven, Error>>),
 }
@@ -416,9 +444,9 @@ struct Attempt {
 }
 
 impl Attempt {
-    async fn answer(mut self) -> Result<Proven, Error> {
+    async fn ended(&mut self) -> Ended {
         let ended = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
-        ended.map_or(Err(Failure::Abandoned), |ended| ended.outcome).map_err(|failure| Error::from(&failure))
+        ended.unwrap_or(Ended { outcome: Err(Failure::Abandoned), key: None })
     }
 }
 

@@ -34,7 +34,7 @@ impl SpelledKey {
         limit: Duration,
     ) -> Result<Key, Failure> {
         let Some(literal) = self.literal else { return Ok(self.bare) };
-        match client.call_once_within(literal, kept, form::named(CLAIM, "{}"), limit).await {
+        match client.without_proofs().call_once_within(literal, kept, form::named(CLAIM, "{}"), limit).await {
             Err(Failure::Forbidden { why: KEY_REUSED }) => Ok(literal),
             // The other refusals meet only a free key, or the call as well.
             Ok(_) | Err(Failure::Forbidden { .. }) => Ok(self.bare),

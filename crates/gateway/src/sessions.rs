@@ -5,11 +5,14 @@ use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use smr_client::connect::BadClient;
-use smr_client::{Client, Failure, NO_KEYS, Proven};
+use smr_client::{Client, Failure, NO_KEYS, Proven, Unknown};
 use smr_crypto::IdentityKey;
 use smr_wire::client::SESSION_KEPT_MS;
-use smr_wire::{Descriptor, Refusal};
+use smr_wire::frames::Accepts;
+use smr_wire::idempotency::KeyHeader;
+use smr_wire::{Descriptor, Refusal, ReplyProof};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::keys::Key;
 use crate::quoted_keys::SpelledKey;
@@ -29,6 +32,15 @@ pub(crate) struct Sessions {
     spare_keys: Mutex<Vec<IdentityKey>>,
     /// Time for which the service is to keep idempotency keys, unless its own setting holds.
     pub(crate) kept: Option<Duration>,
+    /// A client takes one call at a time for a number, and several repeats may want its proof.
+    proving: tokio::sync::Mutex<()>,
+}
+
+/// The terms of one call.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms {
+    pub(crate) limit: Duration,
+    pub(crate) accepts: Accepts,
 }
 
 /// The end of an attempt at a command.
@@ -49,7 +61,7 @@ impl Sessions {
         let first = connect(&descriptor, key(), rotation)?;
         clients[0].get_or_init(|| first);
         let spare_keys = Mutex::new((0..SESSIONS).map(|_| key()).collect());
-        Ok(Sessions { descriptor, clients, rotation, spare_keys, kept: None })
+        Ok(Sessions { descriptor, clients, rotation, spare_keys, kept: None, proving: ().into() })
     }
 
     pub(crate) fn client(&self, session: usize) -> &Client {
@@ -60,17 +72,25 @@ impl Sessions {
         })
     }
 
+    /// The client of `session`, for a call that `accepts` these keys.
+    pub(crate) fn accepting(&self, session: usize, accepts: Accepts) -> Client {
+        match accepts {
+            Accepts::ServiceKey => self.client(session).clone(),
+            Accepts::ReplyKeys => self.client(session).without_proofs(),
+        }
+    }
+
     /// Sends a command, with its key if the service keeps keys.
     pub(crate) async fn call(
         &self,
         session: usize,
         key: Option<SpelledKey>,
         command: Vec<u8>,
-        limit: Duration,
+        Terms { limit, accepts }: Terms,
     ) -> Ended {
-        let (client, began) = (self.client(session), Instant::now());
+        let (client, began) = (self.accepting(session, accepts), Instant::now());
         if let Some(key) = key {
-            let key = match key.resolve(client, self.kept, limit).await {
+            let key = match key.resolve(&client, self.kept, limit).await {
                 Ok(key) => key,
                 Err(failure) => return Ended { outcome: Err(failure), key: None },
             };
@@ -80,7 +100,7 @@ impl Sessions {
                 outcome @ Err(Failure::Refused(Refusal::SessionGone))
                     if may_repeat(began.elapsed(), self.kept) =>
                 {
-                    let left = limit.saturating_sub(began.elapsed());
+                    let left = Terms { limit, accepts }.since(began);
                     return self.ask_again(session, Ended { outcome, key: Some(key) }, command, left).await;
                 }
                 outcome => return Ended { outcome, key: Some(key) },
@@ -96,9 +116,10 @@ impl Sessions {
         session: usize,
         earlier: Ended,
         command: Vec<u8>,
-        limit: Duration,
+        Terms { limit, accepts }: Terms,
     ) -> Ended {
-        let (client, began, Ended { mut outcome, key }) = (self.client(session), Instant::now(), earlier);
+        let (client, began, Ended { mut outcome, key }) =
+            (self.accepting(session, accepts), Instant::now(), earlier);
         if let Err(Failure::Unknown(unknown)) = outcome {
             outcome = client.ask_again_within(*unknown, limit).await;
         }
@@ -115,10 +136,41 @@ impl Sessions {
         Ended { outcome, key }
     }
 
+    /// The outcome of an `earlier` attempt for a repeat. If that needs a proof which the attempt did not ask
+    /// for, the service is asked under the number of the command, so no write runs again.
+    pub(crate) async fn outcome_for(
+        &self,
+        session: usize,
+        earlier: Ended,
+        command: Vec<u8>,
+        Terms { limit, accepts }: Terms,
+    ) -> Result<Proven, Failure> {
+        let first = earlier.outcome?;
+        if suits(&first, accepts) {
+            return Ok(first);
+        }
+        let kept_ms = self.kept.map_or(0, |kept| u64::try_from(kept.as_millis()).unwrap_or(u64::MAX));
+        let command = earlier.key.map(|key| KeyHeader::new(key, kept_ms).before(&command)).unwrap_or(command);
+        let numbered = Unknown { session: first.session, number: first.number, command, last: None };
+        let proven = timeout(limit, async {
+            let _turn = self.proving.lock().await;
+            self.client(session).ask_again_within(numbered, limit).await
+        });
+        // A failure could promise that the command did not run.
+        Ok(proven.await.ok().and_then(Result::ok).unwrap_or(first))
+    }
+
     /// Gives each session back when its calls have ended.
     pub(crate) async fn close(&self) {
         let open = self.clients.iter().filter_map(OnceLock::get).cloned();
         open.map(|client| async move { client.close().await }).collect::<JoinSet<()>>().join_all().await;
+    }
+}
+
+impl Terms {
+    /// With the time that is left of a call which `began` then.
+    pub(crate) fn since(self, began: Instant) -> Terms {
+        Terms { limit: self.limit.saturating_sub(began.elapsed()), ..self }
     }
 }
 
@@ -143,6 +195,11 @@ impl Ended {
 /// service would still have its session, or the key of that run outlasts the call.
 pub(crate) fn may_repeat(after: Duration, kept: Option<Duration>) -> bool {
     after < Duration::from_millis(SESSION_KEPT_MS) || kept >= Some(OUTLASTS_ANY_CALL)
+}
+
+/// Whether an answer has the proof that a call needs.
+pub(crate) fn suits(answer: &Proven, accepts: Accepts) -> bool {
+    accepts == Accepts::ReplyKeys || matches!(answer.proof, ReplyProof::Certified { .. })
 }
 
 pub(crate) fn is_lost<T>(outcome: &Result<T, Failure>) -> bool {

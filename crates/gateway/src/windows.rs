@@ -22,6 +22,7 @@ use smr_app::declared::MARK;
 use smr_crypto::Digest;
 use smr_wire::Slot;
 use smr_wire::client::SESSION_WINDOW_MAX;
+use smr_wire::frames::Accepts;
 use smr_wire::web::{Content, Envelope, Sender};
 
 /// Half of the sessions that a service gives to one key. The rest is for other gateways with that key.
@@ -61,13 +62,21 @@ impl Windows {
         self.place(Digest::of(VERB, &[verb_of(command)]), Sender::Client)
     }
 
+    /// The same for a call that may need the signature of the service, and so a slot.
+    pub(crate) fn take_accepting(&mut self, command: &[u8], accepts: Accepts) -> Option<Place> {
+        match accepts {
+            Accepts::ReplyKeys => self.take(command),
+            Accepts::ServiceKey => self.place(with_slot(command), Sender::Client),
+        }
+    }
+
     /// A read with a proof or a key takes a slot. It counts as another verb, and so stays with the writes.
     pub(crate) fn take_for(&mut self, envelope: &Envelope) -> Option<Place> {
         let verb = match &envelope.content {
             Content::Call { once: None, command } if !envelope.wants_proof => {
                 Digest::of(VERB, &[verb_of(command)])
             }
-            Content::Call { command, .. } => Digest::of(VERB, &[verb_of(command), b"with a slot"]),
+            Content::Call { command, .. } => with_slot(command),
             _ => Digest::of(VERB, &[]),
         };
         self.place(verb, envelope.sender)
@@ -175,6 +184,10 @@ impl Window {
     }
 }
 
+fn with_slot(command: &[u8]) -> Digest {
+    Digest::of(VERB, &[verb_of(command), b"with a slot"])
+}
+
 fn verb_of(command: &[u8]) -> &[u8] {
     command.strip_prefix(MARK).unwrap_or(command).split(u8::is_ascii_whitespace).next().unwrap_or_default()
 }
@@ -212,6 +225,7 @@ mod tests {
         let places = later.map(|envelope| windows.take_for(&envelope).unwrap());
         let kinds = places.map(|place| (place.is_read, place.session == first.session));
         assert_eq!(kinds, [(true, true), (false, false), (false, false)]);
+        assert!(!windows.take_accepting(b"browse", Accepts::ServiceKey).unwrap().is_read);
     }
 
     #[test]

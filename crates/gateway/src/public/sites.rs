@@ -152,7 +152,8 @@ impl Site {
         if let Some(cached) = cached.as_ref().filter(|cached| cached.at.elapsed() < CATALOG_KEPT) {
             return Ok(Arc::clone(&cached.catalog));
         }
-        let reply = self.gateway.streams().call_within(form::CATALOG.to_vec(), left(until)).await;
+        let reply =
+            self.gateway.streams().without_proofs().call_within(form::CATALOG.to_vec(), left(until)).await;
         let reply = reply.map_err(|failure| Error::from(&failure).without_effect())?;
         let catalog = Arc::new(catalog_in(&accepted(reply.outcome)?)?);
         *cached = Some(Cached { at: Instant::now(), catalog: Arc::clone(&catalog) });

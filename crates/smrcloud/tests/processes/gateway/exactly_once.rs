@@ -9,6 +9,29 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real processes; .ci/run runs it"]
+async fn a_repeat_gets_the_proof_that_its_first_call_did_not_ask_for() {
+    const PAY: Headers = &[("idempotency-key", "pay")];
+    let deployed = bank(PBFT).await;
+    let (_process, gateway) = start(&deployed);
+    let waits = tokio::spawn(gateway.ask(PAY, "pay ann bob 7"));
+    gateway.reports("calls", 1).await;
+    let proven = |key, command| gateway.call(key, json!({"command": command, "proof": true}));
+    let deposits = async {
+        assert_eq!(gateway.ask(KEY, "deposit ann 5").await, "5");
+        let (_, ended) = proven(KEY, "deposit ann 5").await;
+        assert!(proves(&deployed, &ended["proof"], b"5").unwrap(), "{ended}");
+        assert_eq!(gateway.ask(&[], "deposit ann 100").await, "105");
+    };
+    let (one, other, ()) = tokio::join!(proven(PAY, "pay ann bob 7"), proven(PAY, "pay ann bob 7"), deposits);
+    for (_, joined) in [one, other] {
+        assert!(proves(&deployed, &joined["proof"], b"ok").unwrap(), "{joined}");
+    }
+    assert_eq!(waits.await.unwrap(), "ok");
+    assert_eq!(gateway.ask(&[], "balance ann").await, "98");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn keys_hold_at_the_next_gateway_also_for_a_command_that_waits_and_right_after_a_receipt() {
     const PAY: Headers = &[("idempotency-key", "pay")];
     let deployed = bank(PBFT).await;
