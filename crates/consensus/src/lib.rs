@@ -36,6 +36,7 @@ pub mod batcher;
 pub mod catch_up;
 pub mod checkpoint;
 pub mod config;
+pub mod consents;
 pub mod decision;
 pub mod evidence;
 pub mod group;

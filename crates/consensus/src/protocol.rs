@@ -111,6 +111,9 @@ pub enum EngineEvent<M> {
     /// This replica is about to end. If it is the primary, it votes for the next view, and the others follow
     /// at once. Replicas that propose in turn have no such role to hand over.
     Resign,
+    /// This member would be a better primary. The replica [consents](crate::consents) to its next view, for
+    /// as long as the event is repeated. All replicas can read that message.
+    Prefer(ReplicaId),
     /// The links to a peer are closed or silent. All replicas can read the message that reports this.
     Absent(ReplicaId, Absence),
     /// From now on, the engine may send a proposal before it is on disk. The service is durable, and all its

@@ -194,6 +194,7 @@ impl Protocol for Solo {
             | EngineEvent::Timer(_)
             | EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::Prefer(_)
             | EngineEvent::Absent(..)
             | EngineEvent::ExtendLog
             | EngineEvent::ProposeAhead

@@ -24,6 +24,7 @@ use crate::batch::{Batch, Entry};
 use crate::catch_up::CatchUp;
 use crate::checkpoint::CheckpointCertificate;
 use crate::config::{Config, Tuning};
+use crate::consents::Tally;
 use crate::decision::{Decides, Decision};
 use crate::group::LocalReplica;
 use crate::ledger::Ledger;
@@ -151,6 +152,7 @@ pub struct EngineState<E: VotingEngine> {
     gathering: Gathering,
     pub presence: Presence,
     absences: Absences,
+    consents: Tally,
     pub turnaround: Turnaround,
     decided_at_tick: Slot,
 }
@@ -196,6 +198,7 @@ impl<E: VotingEngine> EngineState<E> {
             gathering: Gathering::default(),
             presence: Presence::default(),
             absences: Absences::default(),
+            consents: Tally::default(),
             turnaround: Turnaround::default(),
             decided_at_tick: Slot(0),
             local,

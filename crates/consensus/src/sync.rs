@@ -7,6 +7,7 @@ use smr_wire::{ReplicaId, Slot, View};
 
 use crate::batch::{Batch, Entry};
 use crate::checkpoint::CheckpointCertificate;
+use crate::consents::Consents;
 use crate::decision::{DECISIONS_MAX, Decides, Decision};
 use crate::pool::check_parcel;
 use crate::refused::Refused;
@@ -49,6 +50,8 @@ pub enum SyncMessage<C> {
     Resigns(View),
     /// The sender's links to this replica are closed or silent; see [`crate::absences`].
     Misses(ReplicaId),
+    /// The sender's own consent, or the n-f upon which it votes.
+    Consents(Consents),
 }
 
 pub const FORWARD_ENTRIES_MAX: usize = 1024;
@@ -70,6 +73,7 @@ impl<C: Decides> Verify for SyncMessage<C> {
             SyncMessage::Decided(decisions) => {
                 decisions.iter().try_for_each(|decision| decision.check(rules))
             }
+            SyncMessage::Consents(consents) => consents.check(rules),
             SyncMessage::Pruned(certificate) => certificate.check(rules),
             SyncMessage::Body { batch, .. } => batch.check(rules.group, rules.batch_limits(), rules.verifier),
             SyncMessage::Misses(peer) if !rules.group.contains(*peer) => Err(Refused::Shape),

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
+use smr_consensus::consents::Consents;
 use smr_consensus::lanes::beginning::{self, Beginning, Ground, ViewCertificate};
 use smr_consensus::lanes::schedule::Exclusion;
 use smr_consensus::lanes::{self, Endorsement, Message as Lanes};
@@ -101,6 +102,7 @@ fn encodings_are_unchanged() {
         ("body", Pbft::SyncMessage(SyncMessage::Body { slot: Slot(3), batch: batch.clone() })),
         ("resigns", Pbft::SyncMessage(SyncMessage::Resigns(View(2)))),
         ("misses", Pbft::SyncMessage(SyncMessage::Misses(ReplicaId(2)))),
+        ("consents", Pbft::SyncMessage(SyncMessage::Consents(Consents::sign(&members[1], View(2))))),
     ];
     for (name, message) in messages {
         pins.add(&format!("pbft.{name}"), &Message::Pbft(message), hash);

@@ -10,6 +10,7 @@ use smr_node::trusted::CoreStatus;
 use smr_node::tuned::Tuned;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
+use smr_replica::primary_choice::PrimaryMove;
 use smr_replica::programs::Released;
 use smr_replica::witness::Difference;
 use smr_replica::{OldShares, Rights, Settings};
@@ -39,6 +40,9 @@ pub struct ServiceStatus {
     pub programs: Vec<Released>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_program: Option<NextProgram>,
+    /// Why the current primary has its role, if it was moved toward the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub primary_move: Option<PrimaryMove>,
     /// What clients may do, according to the log. `None` if the service has an earlier version, or too few
     /// replicas answer.
     pub rights: Option<Rights>,
@@ -175,7 +179,12 @@ impl ServiceStatus {
             let staging = diagnosis.replicas.get(status.replica.index())?.vitals.staging.as_ref()?;
             staging.is_under_way.then_some(staging.rows)
         });
+        let moved =
+            reports.reached(|status| diagnosis.replicas.get(status.replica.index())?.vitals.primary_move);
         ServiceStatus {
+            primary_move: moved
+                .flatten()
+                .filter(|moved| reports.confirm(|status| status.primary == moved.to)),
             cost: CommandCost::of(record, &reports),
             consumers: consumers(&diagnosis),
             streams: streams(&diagnosis),

@@ -51,6 +51,7 @@ impl<E: VotingEngine> EngineState<E> {
             gathering: _,
             presence: _,
             absences: _,
+            consents: _,
             turnaround: _,
             gathered: _,
             decided_at_tick: _,

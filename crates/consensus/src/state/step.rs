@@ -143,6 +143,10 @@ fn handle<E: VotingEngine>(engine: &mut E, event: EngineEvent<E::Message>) {
                 leave_for(engine, to);
             }
         }
+        EngineEvent::Prefer(primary) => {
+            let to = state.prefer(primary);
+            leave_for(engine, to);
+        }
         EngineEvent::Absent(peer, absence) => state.on_absent(peer, absence),
         EngineEvent::ProposeAhead => engine.propose_ahead(),
         EngineEvent::Seal(_) => unreachable!("a replica that has sealed its configuration only follows"),
@@ -198,6 +202,10 @@ pub(crate) fn on_sync<E: VotingEngine>(
         SyncMessage::Body { slot, batch } => engine.on_body(slot, batch),
         SyncMessage::Resigns(view) => {
             let to = state.on_resigned(from, view);
+            leave_for(engine, to);
+        }
+        SyncMessage::Consents(consents) => {
+            let to = state.on_consents(consents);
             leave_for(engine, to);
         }
         SyncMessage::Misses(peer) => state.absences.missed_by(from, peer, state.clock),
@@ -273,6 +281,7 @@ impl<E: VotingEngine> EngineState<E> {
             EngineEvent::Seal(seal) => self.seal(seal),
             EngineEvent::Attested(_)
             | EngineEvent::Resign
+            | EngineEvent::Prefer(_)
             | EngineEvent::Absent(..)
             | EngineEvent::ExtendLog
             | EngineEvent::Tune(_)

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   the request timer expires, or the primary is gone, silent or slow --> vote for the next view, to all
+//!   n-f replicas consent to a view with a better primary --> vote for that view, to all
 //!   f+1 votes --> leave --> a quorum is on the way: its primary has a deadline --> begun, or the next vote
 //! ```
 //!
@@ -13,6 +14,7 @@ use smr_wire::{ReplicaId, Slot, View};
 use super::{EngineState, RecordOf, VotingEngine};
 use crate::absences::Absence;
 use crate::batch::Entry;
+use crate::consents::Consents;
 use crate::pool::parcels;
 use crate::protocol::{EngineObservation, EngineTimer};
 use crate::record::Record;
@@ -85,6 +87,27 @@ impl<E: VotingEngine> EngineState<E> {
     pub(super) fn on_resigned(&mut self, from: ReplicaId, view: View) -> Option<View> {
         let is_primary = view == self.view && self.local.group.primary_of(view) == from;
         if self.installed && is_primary { self.vote_for_next_view("the primary resigns") } else { None }
+    }
+
+    /// Consents to the next view of `primary`. Returns the view to leave for.
+    pub(super) fn prefer(&mut self, primary: ReplicaId) -> Option<View> {
+        let group = &self.local.group;
+        let mut of_others = (1..group.size() as u64).map(|ahead| View(self.view.0.saturating_add(ahead)));
+        let view = of_others.find(|view| group.primary_of(*view) == primary).filter(|_| self.installed)?;
+        let consent = Consents::sign(&self.local, view);
+        self.effects.broadcast(SyncMessage::Consents(consent.clone()));
+        self.on_consents(consent)
+    }
+
+    /// Votes for a view that has n-f consents, whatever this replica prefers. Returns the view to leave for.
+    pub(super) fn on_consents(&mut self, consents: Consents) -> Option<View> {
+        let wants = Some(consents.view).filter(|wants| *wants > self.view)?;
+        let enough = self.consents.add(consents, &self.local.group, self.clock)?;
+        self.effects.broadcast(SyncMessage::Consents(enough));
+        let why = "another primary is nearer to the load";
+        self.effects.report(EngineObservation::Suspected { view: self.view, why });
+        self.vote_for(wants);
+        self.follow_votes()
     }
 
     pub(super) fn on_absent(&mut self, peer: ReplicaId, absence: Absence) {
@@ -170,7 +193,8 @@ impl<E: VotingEngine> EngineState<E> {
 
     pub fn leave(&mut self, to: View) {
         assert!(to > self.view, "leaving view {} for {to}, which is not later", self.view);
-        if self.installed || self.gathered {
+        let is_planned = to <= self.consents.agreed();
+        if (self.installed || self.gathered) && !is_planned {
             self.backoff.failed();
         }
         self.view = to;

@@ -12,12 +12,13 @@ use crate::place::Place;
 
 /// The settings that concern only the customer's own service. Others decide how much disk or network it
 /// takes.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 12] = [
     "state_bytes_max",
     "command_bytes_max",
     "command_ms",
     "processes",
     "ordered_reads",
+    "primary_moves",
     "client_sessions_max",
     "session_idle_ms",
     "idempotency_ms",

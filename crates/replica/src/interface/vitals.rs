@@ -11,6 +11,7 @@ use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::membership::pairing::{Inherited, Pairing};
 use crate::parameters::config::ENDLESS_MS;
+use crate::parameters::primary_choice::PrimaryMove;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
 use crate::state::purging::Purges;
 use crate::state::staging::Cancellation;
@@ -85,6 +86,8 @@ pub struct Vitals {
     /// `None` before the format version that has staged releases.
     pub staging: Option<StagingVitals>,
     pub purges: Purges,
+    /// The move that made the current primary, if the replica consented to it.
+    pub primary_move: Option<PrimaryMove>,
 }
 
 /// The last [staged release](crate::staging).

@@ -116,8 +116,10 @@ pub struct Config {
     /// Reads on a snapshot get as many of their own. Each needs its memory, and helps only with a free core.
     pub processes: u32,
     /// 1 if the reads of an atomic application go through the log, so that replicas compare their replies. 0
-    /// if one replica runs them on a snapshot.
+    /// if they run on a snapshot.
     pub ordered_reads: u32,
+    /// 1 if the primary of distant replicas moves toward the load. 0 if it stays until it fails.
+    pub primary_moves: u32,
 }
 
 impl Default for Config {
@@ -154,6 +156,7 @@ impl Default for Config {
             command_ms: 0,
             processes: 1,
             ordered_reads: 0,
+            primary_moves: 1,
         }
     }
 }
@@ -228,6 +231,7 @@ impl Config {
         }
         within("processes", self.processes.into(), 1, 64)?;
         within("ordered_reads", self.ordered_reads.into(), 0, 1)?;
+        within("primary_moves", self.primary_moves.into(), 0, 1)?;
         within("confirm", self.confirm.into(), 0, 1)?;
         within("certified_replies", self.certified_replies.into(), 0, 1)
     }

@@ -28,33 +28,39 @@ pub struct RoundTrips {
 }
 
 impl RoundTrips {
-    /// Ends a period for `peer`. Returns whether to send it a probe with the time `clock`.
-    pub fn tick(&mut self, peer: ReplicaId, clock: Timestamp) -> bool {
+    /// Ends a period for `peer`. Returns the `nonce` if a probe is due. A peer that could guess it could
+    /// answer ahead of time, and seem near.
+    pub fn tick(&mut self, peer: ReplicaId, clock: Timestamp, nonce: impl FnOnce() -> u64) -> Option<u64> {
         let peer = self.peers.entry(peer).or_default();
         peer.periods_left = peer.periods_left.saturating_sub(1);
         if peer.periods_left > 0 {
-            return false;
+            return None;
         }
-        if peer.probed.replace(clock).is_some() {
+        let nonce = nonce();
+        if peer.probed.replace((nonce, clock)).is_some() {
             peer.add(None);
         }
         peer.periods_left = PROBE_PERIODS;
-        true
+        Some(nonce)
     }
 
-    /// Takes the echo of the probe with the time `sent`. Ignores it unless that probe is outstanding.
-    pub fn echoed(&mut self, peer: ReplicaId, sent: Timestamp, clock: Timestamp) {
-        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.probed == Some(sent)) else { return };
-        peer.probed = None;
+    /// Takes the echo of the probe with `nonce`. Ignores it unless that probe is outstanding.
+    pub fn echoed(&mut self, peer: ReplicaId, nonce: u64, clock: Timestamp) {
+        let Some(peer) = self.peers.get_mut(&peer) else { return };
+        let Some((_, sent)) = peer.probed.take_if(|(outstanding, _)| *outstanding == nonce) else { return };
         peer.add(Some(clock.since(sent)));
         if peer.round_trip_ms().is_none() {
             peer.periods_left = 0;
         }
     }
 
+    pub fn to_peer_ms(&self, peer: ReplicaId) -> Option<u64> {
+        self.peers.get(&peer)?.round_trip_ms()
+    }
+
     /// The time in which enough of `peers` answer to make a `quorum` with this replica, if it is known.
     pub fn to_quorum_ms(&self, peers: impl Iterator<Item = ReplicaId>, quorum: usize) -> Option<u64> {
-        let mut times: Vec<u64> = peers.filter_map(|peer| self.peers.get(&peer)?.round_trip_ms()).collect();
+        let mut times: Vec<u64> = peers.filter_map(|peer| self.to_peer_ms(peer)).collect();
         times.sort_unstable();
         times.get(quorum.checked_sub(2)?).copied()
     }
@@ -62,8 +68,8 @@ impl RoundTrips {
 
 #[derive(Clone, Debug, Default)]
 struct Peer {
-    /// The time of the outstanding probe.
-    probed: Option<Timestamp>,
+    /// The nonce and the time of the outstanding probe.
+    probed: Option<(u64, Timestamp)>,
     /// Periods until the next probe.
     periods_left: u32,
     /// The round trips of the last probes, oldest first. `None` stands for a lost probe.
@@ -93,10 +99,10 @@ mod tests {
         let peers = || (1..=3).map(ReplicaId);
         for clock in (0..periods).map(|period| Timestamp(300 * u64::from(period))) {
             for (peer, after_ms) in peers().zip(after_ms) {
-                if trips.tick(peer, clock)
+                if let Some(nonce) = trips.tick(peer, clock, || !clock.0)
                     && let Some(after_ms) = after_ms
                 {
-                    trips.echoed(peer, clock, clock.plus_ms(after_ms));
+                    trips.echoed(peer, nonce, clock.plus_ms(after_ms));
                 }
             }
         }
@@ -124,9 +130,9 @@ mod tests {
     #[test]
     fn only_the_echo_of_the_outstanding_probe_counts() {
         let (mut trips, peer) = (RoundTrips::default(), ReplicaId(1));
-        assert!(trips.tick(peer, Timestamp(5000)));
-        for sent in [1, 2, 3, 5000, 5000, 5000] {
-            trips.echoed(peer, Timestamp(sent), Timestamp(5010));
+        assert_eq!(trips.tick(peer, Timestamp(5000), || 77), Some(77));
+        for nonce in [1, 2, 5000, 77, 77, 77] {
+            trips.echoed(peer, nonce, Timestamp(5010));
         }
         assert_eq!(trips.to_quorum_ms([peer].into_iter(), 2), None);
     }

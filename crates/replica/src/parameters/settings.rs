@@ -195,6 +195,7 @@ settings! {
             waiting_max
             processes
             ordered_reads
+            primary_moves
             ceremony_ms;
     }
     no_number { checkpoints }

@@ -6,7 +6,7 @@ use smr_consensus::Config;
 use crate::parameters::settings::Settings;
 
 /// A shorter round trip changes nothing. It may be the delay of a busy machine.
-const FAR_MS: u64 = 50;
+pub(super) const FAR_MS: u64 = 50;
 
 /// Round trips in `patience_ms`. An entry has two such periods. In them it reaches the primary, waits for an
 /// open slot, and passes up to three phases.

@@ -27,6 +27,7 @@ impl Replica {
                 rows: 0,
             }),
             purges: self.purges(),
+            primary_move: self.primary_choice.reason(),
             checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
             timer_order: (self.system.timers.order, self.system.timers.order_digest),
             is_changing_timers: self.is_changing_timers(),

@@ -1,6 +1,6 @@
 //! Probes the peers, and configures the ordering with the result; see [`crate::tuning`].
 
-use smr_consensus::{EngineEvent, Tuning};
+use smr_consensus::{EngineEvent, LocalReplica, Tuning};
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::Replica;
@@ -21,8 +21,10 @@ impl Replica {
         }
         let (group, me) = (self.local.group.clone(), self.local.me);
         for peer in group.members().filter(|peer| *peer != me) {
-            if self.round_trips.tick(peer, self.clock) {
-                self.send(peer, PeerMessage::Probe { sent: self.clock });
+            if let Some(nonce) =
+                self.round_trips.tick(peer, self.clock, || nonce(&self.local, peer, self.clock))
+            {
+                self.send(peer, PeerMessage::Probe { nonce });
             }
         }
         if !self.tunes() {
@@ -39,8 +41,8 @@ impl Replica {
         }));
     }
 
-    pub(super) fn on_echo(&mut self, from: ReplicaId, sent: Timestamp) {
-        self.round_trips.echoed(from, sent, self.clock);
+    pub(super) fn on_echo(&mut self, from: ReplicaId, nonce: u64) {
+        self.round_trips.echoed(from, nonce, self.clock);
     }
 
     pub(super) fn tuned(&self) -> Vec<Tuned> {
@@ -54,7 +56,7 @@ impl Replica {
         self.round_trip_ms().is_some_and(|ms| ms >= DISTANT_MS)
     }
 
-    fn round_trip_ms(&self) -> Option<u64> {
+    pub(super) fn round_trip_ms(&self) -> Option<u64> {
         let (group, me) = (&self.local.group, self.local.me);
         self.round_trips.to_quorum_ms(group.members().filter(|peer| *peer != me), group.quorum())
     }
@@ -67,4 +69,10 @@ impl Replica {
     fn tunes(&self) -> bool {
         tuning::applies_to(&self.genesis.config.consensus)
     }
+}
+
+/// A replica has no random source, but no peer can predict its signature.
+fn nonce(local: &LocalReplica, peer: ReplicaId, clock: Timestamp) -> u64 {
+    let signature = local.sign(&local.group.statement("SMRCLOUD-PROBE-V1", &(peer, clock)));
+    u64::from_le_bytes(std::array::from_fn(|index| signature.0[index]))
 }

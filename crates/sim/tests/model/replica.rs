@@ -199,7 +199,9 @@ impl Replica {
             | Message::SyncMessage(SyncMessage::Pruned(_))
             | Message::SyncMessage(SyncMessage::FetchBody { .. })
             | Message::SyncMessage(SyncMessage::Body { .. })
-            | Message::SyncMessage(SyncMessage::Resigns(_) | SyncMessage::Misses(_)) => {}
+            | Message::SyncMessage(
+                SyncMessage::Resigns(_) | SyncMessage::Misses(_) | SyncMessage::Consents(_),
+            ) => {}
         }
     }
 

@@ -318,7 +318,9 @@ impl Replica {
             | Message::SyncMessage(SyncMessage::Decided(_))
             | Message::SyncMessage(SyncMessage::Pruned(_))
             | Message::SyncMessage(SyncMessage::Body { .. })
-            | Message::SyncMessage(SyncMessage::Resigns(_) | SyncMessage::Misses(_)) => {}
+            | Message::SyncMessage(
+                SyncMessage::Resigns(_) | SyncMessage::Misses(_) | SyncMessage::Consents(_),
+            ) => {}
         }
     }
 

@@ -8,6 +8,7 @@ use smr_node::trusted::CoreStatus;
 use smr_node::tuned::Tuned;
 use smr_node::{Cause, ExitReport, clock};
 use smr_plan::{Application, Atomicity, Blueprint};
+use smr_replica::primary_choice::PrimaryMove;
 use smr_text::time::span;
 use smr_text::untrusted::one_line;
 use smr_text::words::WIDTH;
@@ -32,6 +33,7 @@ pub(super) fn render(
         replicas,
         programs,
         next_program,
+        primary_move,
         rights,
         web,
         state: size,
@@ -117,6 +119,7 @@ pub(super) fn render(
         }));
     }
     lines.extend(places(replicas));
+    lines.extend(primary_move.map(moved));
     lines.extend(drained.iter().map(|place| format!("the place {place} is drained")));
     lines.extend(cores(replicas));
     lines.extend(core_use::render(replicas.iter().filter_map(|replica| Some((replica.id, replica.cores?)))));
@@ -159,6 +162,14 @@ fn tuned(settings: &[Tuned]) -> impl Iterator<Item = String> {
             those.iter().map(|tuned| format!("{} {}", tuned.setting, tuned.value)).collect();
         format!("        tuned, because {}:\n        {}", those[0].reason, values.join(", "))
     })
+}
+
+fn moved(PrimaryMove { to, from, contact, load_percent, before_ms, after_ms }: PrimaryMove) -> String {
+    format!(
+        "\nthe primary moved from replica {from} to replica {to}, toward the load:\n  \
+         {load_percent} % of the ordered commands came through replica {contact}\n  \
+         predicted delay of a write: {after_ms} ms instead of {before_ms} ms"
+    )
 }
 
 /// The place of each replica, if the description names places.
