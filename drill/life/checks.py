@@ -12,12 +12,15 @@ from .model.records import verify_index
 from .project import NAME
 from .service import Service
 
+_COUNTED_READS = 12
+
 
 def after_step(service: Service, random: Random) -> None:
     status = serves(service, Health.HEALTHY)
     model = service.model
     found, expected = (status["group"]["protocol"], status["group"]["n"]), (model.protocol, model.replicas)
     require(found == expected, f"protocol and replicas are {found}; the model has {expected}")
+    require("primary_move" not in status, "the primary has moved toward the load on one machine")
     _checkpoint_forms(service, status["replicas"])
     service.clients.repeat_writes(random)
     service.clients.wait(service.visitors.lack_refusal)
@@ -26,6 +29,8 @@ def after_step(service: Service, random: Random) -> None:
     _timers_fire(service, {name for name, due_ms in timers.items() if due_ms <= audit.now_ms})
     _patients_are_whole(service)
     verify_index(**service.clients.read("index_and_scan"))
+    _reads_take_no_slots(service)
+    _service_key_signs(service)
     verify_no_masked_fault(service.status()[1], service.logs(), model.culprits)
 
 
@@ -80,6 +85,32 @@ def verified_audit(service: Service) -> tuple[Audit, dict[str, int]]:
     model.audited[audit.now_ms] = len(model.releases)
     with service.clients.lock:
         return audit, model.history.verify(audit, seen_before=seen)
+
+
+def _reads_take_no_slots(service: Service) -> None:
+    """In the log, each read would take a slot, and its confirmation another. Timers and workers take some."""
+
+    def last_slot() -> int:
+        return max(int(replica["slot"]) for replica in reports(service, Health.HEALTHY)["replicas"])
+
+    def problem() -> str | None:
+        before = last_slot()
+        for _ in range(_COUNTED_READS):
+            service.clients.read("tail")
+        slots = last_slot() - before
+        service.command.log(f"# {_COUNTED_READS} reads took {slots} slots")
+        return None if slots < _COUNTED_READS else f"{_COUNTED_READS} reads take {slots} slots"
+
+    with service.clients.without_writes():
+        service.clients.wait(problem)
+
+
+def _service_key_signs(service: Service) -> None:
+    """The gateways check reply keys, so the replicas use their shares only for a caller like this one."""
+    if service.model.is_byzantine:
+        service.command.run(
+            "call", NAME, "tail", "--proof", "proof.json", "--timeout", "180", *service.as_client
+        )
 
 
 def _patients_are_whole(service: Service) -> None:

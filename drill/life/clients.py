@@ -48,6 +48,7 @@ class Clients:
         self._writers = [*(self._gateways for _ in urls), [teller]]
         self._failure: Exception | None = None
         self._pause_s = 0.0
+        self._resumed_s = 0.0
         # For each writer, the time at which its last acknowledged write began.
         self._served_s = [0.0] * len(self._writers)
         self._repeated: set[str] = set()
@@ -106,12 +107,16 @@ class Clients:
     @contextmanager
     def losing_idempotency_keys(self) -> Iterator[None]:
         """No write is open meanwhile, and none that the service keeps is repeated afterwards."""
-        with ExitStack() as held:
-            for writing in self._writing:
-                require(writing.acquire(timeout=_DEADLINE_S), "a writer has no reply")
-                held.callback(writing.release)
+        with self._holding_writers():
             yield
             self.repeat_no_earlier_write()
+
+    @contextmanager
+    def without_writes(self) -> Iterator[None]:
+        """The wait of the writers counts as no pause."""
+        with self._holding_writers():
+            yield
+            self._resumed_s = time.monotonic()
 
     def repeat_no_earlier_write(self) -> None:
         with self.lock:
@@ -144,6 +149,14 @@ class Clients:
         self.wait(lambda: None if len(found) == count else f"the stream has {len(found)} of {count} events")
         return found
 
+    @contextmanager
+    def _holding_writers(self) -> Iterator[None]:
+        with ExitStack() as held:
+            for writing in self._writing:
+                require(writing.acquire(timeout=_DEADLINE_S), "a writer has no reply")
+                held.callback(writing.release)
+            yield
+
     def _write(self, writer: int, random: Random) -> None:
         for number, delay_ms in enumerate(itertools.cycle(_DELAYS_MS)):
             write = Write(f"w{writer}-{number}", random.choice(_ACCOUNTS), random.randint(1, 999), delay_ms)
@@ -152,7 +165,7 @@ class Clients:
                 gateways = itertools.islice(itertools.cycle(self._writers[writer]), writer, None)
                 while not self._deposit(next(gateways), write):
                     time.sleep(_POLL_S)
-            took_s = time.monotonic() - began_s
+            took_s = time.monotonic() - max(began_s, self._resumed_s)
             with self.lock:
                 self._pause_s, self._served_s[writer] = max(self._pause_s, took_s), began_s
             # The consumer needs a command for each event, and must keep up also on a slow machine.

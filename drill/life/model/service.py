@@ -43,6 +43,10 @@ class Model:
     def replicas(self) -> int:
         return REPLICAS[self.protocol]
 
+    @property
+    def is_byzantine(self) -> bool:
+        return self.protocol not in ("paxos", "mencius")
+
     def versions_at(self, time_ms: int) -> list[Version]:
         """Those that may have run at a time between two audits."""
         first = max(count for at_ms, count in self.audited.items() if at_ms <= time_ms)
