@@ -2,9 +2,12 @@
 //! own keys only, so it can do exactly what a compromised machine can do.
 
 mod confirmation;
+mod cosigning;
 mod dealing;
 mod floods;
+pub(crate) mod forger;
 mod lanes;
+mod loot;
 pub mod mutation;
 mod ordering;
 mod replies;
@@ -33,11 +36,15 @@ use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 use smr_replica::{Message, ReadmissionCertificate};
 use smr_wire::client::FaultModel;
 use smr_wire::{
-    Access, Call, Command, ConfigurationNumber, Outcome, ReplicaId, Reply, Request, RequestNumber, SessionId,
-    Slot, Timestamp, View,
+    Access, Call, Command, ConfigurationNumber, Outcome, ReplicaId, Request, RequestNumber, SessionId, Slot,
+    Timestamp, View,
 };
 
+use crate::reply::AnyReply;
 use crate::rng::Rng;
+use forger::Forger;
+pub use forger::Forgery;
+pub use loot::Padding;
 use mutation::{Audience, Mutation};
 use ordering::shows_decision;
 pub use replies::lie;
@@ -102,6 +109,14 @@ pub enum Misdeed {
     /// While a slot is open, wastes further ones, and omits the doubts and confirmations of
     /// others.
     WasteSlots,
+    /// Sends its peers wrong and copied signatures of reply keys. As contact, it invents outcomes and pads
+    /// its own signature to a proof.
+    ForgeSignatures,
+    /// Signs wrong answers to reads, and repeats old ones. As contact, it gathers proofs for stale answers.
+    ForgeReads,
+    /// Leaves f correct replicas out of the ordering. It signs no reply, so other contacts need these
+    /// replicas.
+    WithholdProposals,
 }
 
 /// The misdeeds that campaigns draw. Only the last one needs a trusted core.
@@ -124,6 +139,9 @@ pub const MISDEEDS: &[Misdeed] = &[
     Misdeed::MutateForSome,
     Misdeed::Dawdle,
     Misdeed::FailMemory,
+    Misdeed::ForgeSignatures,
+    Misdeed::ForgeReads,
+    Misdeed::WithholdProposals,
     Misdeed::NameACore,
 ];
 
@@ -163,6 +181,9 @@ impl Misdeed {
             Misdeed::MeddleWithPushes => "meddle-with-pushes",
             Misdeed::ForgeResults => "forge-results",
             Misdeed::WasteSlots => "waste-slots",
+            Misdeed::ForgeSignatures => "forge-signatures",
+            Misdeed::ForgeReads => "forge-reads",
+            Misdeed::WithholdProposals => "withhold-proposals",
         }
     }
 }
@@ -199,14 +220,15 @@ pub struct Adversary {
     late_us: u64,
     /// Its proposals in slots of other replicas, with the votes of its trusted core.
     out_of_turn: Vec<(Slot, Batch, Arc<Endorsement>)>,
-    last_replies: BTreeMap<SessionId, Reply>,
-    pushes: Vec<Reply>,
+    last_replies: BTreeMap<SessionId, AnyReply>,
+    pushes: Vec<AnyReply>,
     /// Its last signature share.
     signed: Option<SignatureShare>,
     mutation: Mutation,
     /// Whether it waits for the dealing of another trusted core, to present it as its own.
     borrows: bool,
     heard: confirmation::Heard,
+    pub(crate) forger: Forger,
 }
 
 impl Adversary {
@@ -231,7 +253,13 @@ impl Adversary {
         let accomplices = (0..ACCOMPLICES).map(|_| key()).collect();
         let mutation = Mutation::new(local.clone(), &mut rng.clone());
         let late_us = rng.clone().within(LATE_US_MIN, LATE_US_MAX);
+        let forgeries = match misdeed {
+            Misdeed::ForgeSignatures => Padding::ALL.map(Forgery::Invented).to_vec(),
+            Misdeed::ForgeReads => Forgery::GATHERED.to_vec(),
+            _ => Vec::new(),
+        };
         Adversary {
+            forger: Forger::new(forgeries, rng.clone().fork()),
             misdeed,
             local,
             rng,
@@ -293,6 +321,9 @@ impl Adversary {
             Misdeed::DealBadShares => vec![self.spoil(message)],
             Misdeed::ForgeReports => self.forge_reports(message),
             Misdeed::ForgeResults => self.forge_result(to, message).into_iter().collect(),
+            Misdeed::ForgeSignatures => self.forge_signature(message),
+            Misdeed::ForgeReads => self.forge_leaves(message),
+            Misdeed::WithholdProposals if self.withholds(to, &message) => Vec::new(),
             Misdeed::ReplayRequests => {
                 self.hear(&message);
                 vec![message]
@@ -302,6 +333,7 @@ impl Adversary {
             | Misdeed::FollowScript
             | Misdeed::Dawdle
             | Misdeed::WasteSlots
+            | Misdeed::WithholdProposals
             | Misdeed::FailMemory
             | Misdeed::NameACore => vec![message],
             _ => match message {
@@ -348,6 +380,7 @@ impl Adversary {
             SyncMessage::Pruned(certificate) => SyncMessage::Pruned(certificate),
             SyncMessage::Resigns(view) => SyncMessage::Resigns(view),
             SyncMessage::Misses(peer) => SyncMessage::Misses(peer),
+            SyncMessage::Consents(consents) => SyncMessage::Consents(consents),
             SyncMessage::FetchBody { slot, digest } => SyncMessage::FetchBody { slot, digest },
             SyncMessage::Body { slot, batch } => SyncMessage::Body { slot, batch },
         };

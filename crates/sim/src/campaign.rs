@@ -18,7 +18,7 @@ use crate::panics::caught;
 use crate::regions::Regions;
 use crate::rng::Rng;
 use crate::run::{Demand, Failure, Summary, check, summary};
-use crate::setting::hasty_client;
+use crate::setting::{Kind, hasty_client};
 use crate::threshold::Scheme;
 use crate::trace::Trace;
 use crate::transfers::TRANSFERS;
@@ -195,6 +195,7 @@ impl Campaign {
             clients: usize::try_from(rng.within(1, 4)).expect("few"),
             commands: usize::try_from(rng.within(5, 25)).expect("few"),
             encode: rng.chance(100),
+            client_kinds: client_kinds(seed),
             ..self.calm(&service)
         };
         if self.is_atomic {
@@ -414,6 +415,13 @@ fn renewal_after_us(seed: u64) -> Option<u64> {
 fn hurry_ms(seed: u64) -> Option<u64> {
     let mut rng = Rng::new(seed ^ 0x4a57_e000);
     rng.chance(250).then(|| 50 << rng.within(0, 6))
+}
+
+/// Half of the runs have only current clients, so replicas compute no shares. The others begin with a
+/// released one. It is drawn by itself, so that all else in the run is as it would be without.
+fn client_kinds(seed: u64) -> Vec<Kind> {
+    let is_mixed = Rng::new(seed ^ 0xc11e_4750).chance(500);
+    if is_mixed { vec![Kind::Released, Kind::Current] } else { vec![Kind::Current] }
 }
 
 fn scheduling(preset: &str, rng: &mut Rng) -> Scheduling {

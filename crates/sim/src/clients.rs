@@ -2,29 +2,32 @@
 //! answers.
 
 mod keyed;
+mod proofs;
 mod subscriber;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use smr_client::{
-    Certified, ContactId, Effect, Event, Failure, Invocation, ProofCheck, Report, Ticket, UNAVAILABLE,
+    Certified, ContactId, Effect, Event, Failure, Input, Invocation, Report, Ticket, UNAVAILABLE,
 };
-use smr_crypto::threshold::{ServiceKey, ServiceSignature};
 use smr_crypto::{Digest, IdentityKey, Verifier};
 use smr_replica::Genesis;
 use smr_wire::client::{ProofKind, WIRE_VERSION};
+use smr_wire::frames::{ClientFrame, SentCertificate};
 use smr_wire::{ClientId, FromContact, ServiceId, Timestamp, ToContact};
 
 use self::keyed::Role;
+pub(crate) use self::proofs::KnownKey;
+use self::proofs::Proofs;
 use self::subscriber::READ;
 pub use self::subscriber::Subscriber;
 use crate::careless::{self, CARELESS};
 use crate::events::{self, EVENTS};
 use crate::history::{Ask, BankOp, Op, Record};
 use crate::rng::Rng;
+pub use crate::setting::Kind;
 use crate::setting::{START, Setting};
-use crate::threshold::Scheme;
 use crate::transfers::{self, TRANSFERS};
 
 /// What TLS would derive for a channel.
@@ -56,6 +59,7 @@ pub(crate) enum Notice {
 struct Client {
     index: usize,
     role: Role,
+    kind: Kind,
     invocation: Invocation,
     service: ServiceId,
     rng: Rng,
@@ -81,7 +85,9 @@ struct Client {
     armed_us: Option<u64>,
     /// Contacts that have not sent a welcome yet, with the end of the timeout.
     greeting: BTreeMap<usize, u64>,
-    outbox: VecDeque<(usize, ToContact)>,
+    /// The part of each connection that a real contact keeps.
+    certificates: BTreeMap<usize, SentCertificate>,
+    outbox: VecDeque<(usize, ClientFrame)>,
     /// Reports for the trace, collected after each event.
     notices: Vec<Notice>,
     contacts: Vec<usize>,
@@ -90,6 +96,7 @@ struct Client {
     has_closed: bool,
     begun: bool,
     unknown: u64,
+    lies: u64,
 }
 
 /// The payments of a client of the bank.
@@ -108,21 +115,6 @@ impl Teller {
         if is_purse && matches!(answer, "ok" | "exists") || matches!(op, BankOp::Pay(..)) {
             self.may_pay = true;
         }
-    }
-}
-
-/// The service key, once a correct replica knows it.
-pub(crate) type KnownKey = Arc<OnceLock<ServiceKey>>;
-
-/// Verifies signatures of the simulated scheme.
-struct Proofs {
-    scheme: Scheme,
-    key: KnownKey,
-}
-
-impl ProofCheck for Proofs {
-    fn verify(&self, statement: &Digest, signature: &ServiceSignature) -> bool {
-        self.key.get().is_some_and(|key| self.scheme.verify(key, statement, signature))
     }
 }
 
@@ -151,13 +143,15 @@ impl Clients {
                 identity = rng.bytes32();
             }
             let key = IdentityKey::from_seed(&identity).known_to(verifier.clone());
-            let proofs = Arc::new(Proofs { scheme: setting.scheme, key: known.clone() });
+            let proofs =
+                Arc::new(Proofs { scheme: setting.scheme, key: known.clone(), verifier: verifier.clone() });
             let seed = rng.bytes32();
             let invocation =
                 Invocation::new(setting.client_config.clone(), genesis.service(), key, proofs, &seed);
             Client {
                 index,
                 role,
+                kind: setting.client_kinds[index % setting.client_kinds.len()],
                 invocation: invocation.expect("valid settings"),
                 service: genesis.service(),
                 left: setting.commands,
@@ -176,6 +170,7 @@ impl Clients {
                 next_ask_us: rng.within(0, setting.pause_us_max * 5 / 2),
                 armed_us: None,
                 greeting: BTreeMap::new(),
+                certificates: BTreeMap::new(),
                 outbox: VecDeque::new(),
                 notices: Vec::new(),
                 contacts: contacts(setting, genesis.members.len(), index),
@@ -183,6 +178,7 @@ impl Clients {
                 has_closed: false,
                 begun: false,
                 unknown: 0,
+                lies: 0,
                 rng,
             }
         };
@@ -259,6 +255,12 @@ impl Clients {
             let ids = own.contacts.iter().copied().map(contact_id).collect();
             own.step(Event::Contacts(ids), now_us, history);
         }
+    }
+
+    /// Informs a client of the round trip to a contact. Its welcome follows.
+    pub(crate) fn measured(&mut self, client: usize, contact: usize, round_trip_us: u64, now_us: u64) {
+        let clock = Timestamp(now_us / 1000);
+        self.clients[client].invocation.measured(clock, contact_id(contact), round_trip_us / 1000);
     }
 
     /// Informs a client that a contact reads deadlines. Its welcome follows.
@@ -349,7 +351,7 @@ impl Clients {
         std::mem::take(&mut self.clients[client].notices)
     }
 
-    pub(crate) fn take_frames(&mut self, client: usize) -> Vec<(usize, ToContact)> {
+    pub(crate) fn take_frames(&mut self, client: usize) -> Vec<(usize, ClientFrame)> {
         self.clients[client].outbox.drain(..).collect()
     }
 
@@ -473,9 +475,9 @@ impl Client {
         format!("c{client}n{number}{}", "-".repeat(self.value_bytes))
     }
 
-    fn step(&mut self, event: Event, now_us: u64, history: &mut [Record]) {
+    fn step(&mut self, input: impl Into<Input>, now_us: u64, history: &mut [Record]) {
         let mut effects = Vec::new();
-        self.invocation.step(Timestamp(now_us / 1000), [event], &mut effects);
+        self.invocation.advance(Timestamp(now_us / 1000), [input.into()], &mut effects);
         if let Some(subscriber) = &mut self.subscriber {
             self.invocation.take_pushes().iter().for_each(|push| subscriber.on_push(push, now_us));
         }
@@ -488,9 +490,11 @@ impl Client {
                     let contact = index_of(contact);
                     self.greeting.insert(contact, now_us + self.welcome_us);
                     let hello = ToContact::Hello { service: self.service, version: WIRE_VERSION };
-                    self.outbox.push_back((contact, hello));
+                    self.outbox.push_back((contact, hello.into()));
                 }
-                Effect::Send { contact, frame } => self.outbox.push_back((index_of(contact), frame)),
+                Effect::Send { contact, frame } => {
+                    self.outbox.push_back((index_of(contact), self.invocation.frame_for(contact, frame)));
+                }
                 Effect::Arm { at } => self.armed_us = Some(at.0.saturating_mul(1000)),
                 Effect::Done { ticket, result } => {
                     let place = self.in_flight.remove(&ticket).expect("each call ends once");
@@ -513,7 +517,10 @@ impl Client {
                         history[place].answer = Some((now_us, answer));
                     }
                 }
-                Effect::Report(report) => self.notices.push(Notice::Reported(report)),
+                Effect::Report(report) => {
+                    self.lies += u64::from(matches!(report, Report::Lie { .. }));
+                    self.notices.push(Notice::Reported(report));
+                }
                 Effect::Disconnect(_) => {}
             }
         }

@@ -9,10 +9,12 @@ use smr_consensus::ProtocolName;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::system::SystemState;
 use smr_replica::{Event, Message, Snapshot, Timer};
-use smr_wire::{ConfigurationNumber, FromContact, ReplicaId, Slot, ToContact};
+use smr_wire::frames::ClientFrame;
+use smr_wire::{ConfigurationNumber, FromContact, ReplicaId, Slot};
 
 use crate::network::Weather;
 use crate::regions::Host;
+use crate::reply::AnyReply;
 use crate::trace::Said;
 
 /// An event at a point of simulated time.
@@ -52,8 +54,10 @@ pub enum Letter {
     /// A message between replicas, with the configuration of its sender.
     Peer { from: usize, to: usize, configuration: ConfigurationNumber, message: Message },
     /// A frame of a client to a contact.
-    ToContact { client: usize, contact: usize, frame: ToContact },
-    /// A frame of a contact to a client.
+    ToContact { client: usize, contact: usize, frame: ClientFrame },
+    /// A reply or a push.
+    Reply { client: usize, contact: usize, reply: AnyReply },
+    /// Any other frame of a contact to a client.
     ToClient { client: usize, contact: usize, frame: FromContact },
 }
 
@@ -141,7 +145,8 @@ impl Letter {
                 Said::Between { from: *from, to: *to, message: message.clone() }
             }
             Letter::ToContact { frame, .. } => Said::ToContact(frame.clone()),
-            Letter::ToClient { frame, .. } => Said::FromContact(frame.clone()),
+            Letter::Reply { reply, .. } => Said::FromContact(reply.frame()),
+            Letter::ToClient { frame, .. } => Said::FromContact(frame.clone().into()),
         }
     }
 
@@ -150,7 +155,9 @@ impl Letter {
         match self {
             Letter::Peer { from, to, .. } => (Party::Replica(*from), Party::Replica(*to)),
             Letter::ToContact { client, contact, .. } => (Party::Client(*client), Party::Replica(*contact)),
-            Letter::ToClient { client, contact, .. } => (Party::Replica(*contact), Party::Client(*client)),
+            Letter::Reply { client, contact, .. } | Letter::ToClient { client, contact, .. } => {
+                (Party::Replica(*contact), Party::Client(*client))
+            }
         }
     }
 }
@@ -172,7 +179,7 @@ impl SimEvent {
             | SimEvent::Standby { machine, .. }
             | SimEvent::Chunk { machine, .. }
             | SimEvent::Disk { machine, .. } => Some(*machine),
-            SimEvent::Arrival(Letter::ToClient { .. })
+            SimEvent::Arrival(Letter::Reply { .. } | Letter::ToClient { .. })
             | SimEvent::Operator { .. }
             | SimEvent::Administrator
             | SimEvent::Renew(_)

@@ -39,6 +39,7 @@ pub mod observe;
 mod panics;
 pub mod regions;
 pub mod releases;
+pub mod reply;
 pub mod rng;
 pub mod rounds;
 pub mod run;

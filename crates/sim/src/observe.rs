@@ -11,8 +11,10 @@ use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::{Config, EngineStatus};
 use smr_crypto::Digest;
 use smr_replica::sessions::Key;
-use smr_wire::client::{CommandId, Outcome, Reply, ReplyProof};
+use smr_wire::client::{CommandId, Outcome};
 use smr_wire::{ClientId, ConfigurationNumber, SessionId, Slot, Timestamp, View};
+
+use crate::reply::AnyReply;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Violation {
@@ -382,28 +384,28 @@ impl Observer {
     ///
     /// # Errors
     /// [`Violation::TwoAnswers`] or [`Violation::SessionReused`].
-    pub fn answers(&mut self, client: usize, reply: &Reply) -> Result<(), Violation> {
-        self.answered = self.answered.max(reply.proof.slot());
-        if let Outcome::Opened(session) = reply.outcome
-            && *self.sessions.entry(session).or_insert((client, reply.about)) != (client, reply.about)
+    pub fn answers(&mut self, client: usize, reply: &AnyReply) -> Result<(), Violation> {
+        let (about, outcome, slot) = (reply.about(), reply.outcome(), reply.slot());
+        self.answered = self.answered.max(slot);
+        if let Outcome::Opened(session) = *outcome
+            && *self.sessions.entry(session).or_insert((client, about)) != (client, about)
         {
             return Err(Violation::SessionReused { client, session });
         }
         // A refusal says that the service does not remember the outcome.
-        let is_certified = matches!(reply.proof, ReplyProof::Certified { .. });
-        if !is_certified || matches!(reply.outcome, Outcome::Refused(_)) {
+        if !reply.is_in_signed_block() || matches!(outcome, Outcome::Refused(_)) {
             return Ok(());
         }
-        let first = self.answers.entry((client, reply.about)).or_insert_with(|| reply.outcome.clone());
+        let first = self.answers.entry((client, about)).or_insert_with(|| outcome.clone());
         // The service forgets a closed session, so a late copy of its opening gets another one.
         let is_reopened = matches!(
-            (&*first, &reply.outcome),
+            (&*first, outcome),
             (Outcome::Opened(session), Outcome::Opened(_)) if self.closed.contains(session)
         );
-        if *first == reply.outcome || is_reopened || self.may_answers_change {
+        if *first == *outcome || is_reopened || self.may_answers_change {
             Ok(())
         } else {
-            Err(Violation::TwoAnswers { client, slot: reply.proof.slot() })
+            Err(Violation::TwoAnswers { client, slot })
         }
     }
 

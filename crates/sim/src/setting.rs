@@ -39,6 +39,8 @@ pub struct Setting {
     /// Limits and timeouts of the replicas.
     pub config: Config,
     pub clients: usize,
+    /// The kinds of the first clients. Further clients repeat this list.
+    pub client_kinds: Vec<Kind>,
     /// Number of commands of each client.
     pub commands: usize,
     /// Whether calls have idempotency keys. Each second client then has the identity of the one before, and
@@ -83,6 +85,7 @@ impl Setting {
             scheduling: Scheduling { preset: "rounds".into(), primaries: 4, steps: 1 },
             config: hasty_config(),
             clients: 3,
+            client_kinds: vec![Kind::Current],
             commands: 300,
             keyed: false,
             pause_us_max: 2_000,
@@ -101,6 +104,15 @@ impl Setting {
     pub(crate) fn initial_chunks(&self) -> Vec<Chunk> {
         self.initial.iter().flat_map(InitialState::chunks).cloned().collect()
     }
+}
+
+/// The proofs that a client accepts where machines may lie.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// It speaks `smr-client/5`, so it accepts reply keys, and its reads need no slot.
+    Current,
+    /// It needs the signature of the service key, as clients before 0.4.0 do.
+    Released,
 }
 
 /// The agreed time at the start of every run.

@@ -3,7 +3,7 @@
 
 use smr_replica::Message;
 use smr_replica::system::SystemState;
-use smr_wire::{FromContact, ToContact};
+use smr_wire::frames::{ClientFrame, ContactFrame};
 
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
@@ -20,9 +20,9 @@ pub enum Said {
         message: Message,
     },
     /// A frame of a client to a contact.
-    ToContact(ToContact),
+    ToContact(ClientFrame),
     /// A frame of a contact to a client.
-    FromContact(FromContact),
+    FromContact(ContactFrame),
     /// The state of a replica at a checkpoint.
     State(Box<SystemState>),
     /// The encoding of a session.

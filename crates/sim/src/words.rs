@@ -25,10 +25,11 @@ use smr_wire::{Call, ClientId, FromContact, Outcome, Slot, ToContact, View};
 
 use crate::clients::Notice;
 use crate::event::{DiskWork, Letter, SimEvent};
+use crate::reply::AnyReply;
 use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
-pub const KINDS: [&str; 52] = [
+pub const KINDS: [&str; 60] = [
     "Forward",
     "Proposal",
     "Prepare",
@@ -48,19 +49,27 @@ pub const KINDS: [&str; 52] = [
     "Body",
     "Resigns",
     "Misses",
+    "Consents",
     "Share",
     "ShareOn",
     "Agrees",
     "ShareQuery",
+    "Cosigned",
+    "SignaturesWanted",
+    "SharesWanted",
     "Result",
     "Results",
     "CommandResults",
     "ReadQuery",
     "ReadIndex",
+    "Reads",
+    "ReadLeaves",
+    "ReadsDeclined",
     "HistoryQuery",
     "History",
     "Probe",
     "Echo",
+    "Load",
     "CheckpointVote",
     "Stable",
     "Moved",
@@ -149,7 +158,8 @@ impl Words {
             Letter::Peer { message: Message::Consensus(Ordering::Lanes(message)), .. } => self.lanes(message),
             Letter::Peer { message: Message::Consensus(Ordering::Solo(never)), .. } => format!("{never:?}"),
             Letter::Peer { message: Message::Peer(message), .. } => self.peer(message),
-            Letter::ToContact { frame, .. } => to_contact(frame),
+            Letter::ToContact { frame, .. } => to_contact(&frame.clone().into_parts().0),
+            Letter::Reply { reply, .. } => self::reply(reply),
             Letter::ToClient { frame, .. } => from_contact(frame),
         }
     }
@@ -305,6 +315,7 @@ impl Words {
             SyncMessage::Body { slot, batch } => format!("Body s{slot} {}", self.batch(batch)),
             SyncMessage::Resigns(view) => format!("Resigns v{view}"),
             SyncMessage::Misses(peer) => format!("Misses r{peer}"),
+            SyncMessage::Consents(consents) => format!("Consents v{}", consents.view),
         }
     }
 
@@ -343,6 +354,22 @@ impl Words {
             PeerMessage::Agrees { statement, digest } => {
                 format!("Agrees {} {}", self::statement(statement), self.digest(digest))
             }
+            PeerMessage::Cosigned { slot, digest, share, .. } => {
+                let share = if share.is_some() { " with a share" } else { "" };
+                format!("Cosigned block s{slot} {}{share}", self.digest(digest))
+            }
+            PeerMessage::SignaturesWanted { first } => format!("SignaturesWanted from s{first}"),
+            PeerMessage::SharesWanted { until } => format!("SharesWanted until s{until}"),
+            PeerMessage::Reads(batch) => {
+                let requests: Vec<String> =
+                    batch.requests.iter().map(|(_, entry)| self.entry(entry)).collect();
+                format!("Reads after s{}: {}", batch.floor, requests.join(" | "))
+            }
+            PeerMessage::ReadLeaves(signed) => {
+                let leaves: Vec<String> = signed.leaves.iter().map(|(_, leaf)| self.digest(leaf)).collect();
+                format!("ReadLeaves after s{}: {}", signed.slot, leaves.join(" "))
+            }
+            PeerMessage::ReadsDeclined(tickets) => format!("ReadsDeclined {}", tickets.len()),
             PeerMessage::ReadQuery { .. } => "ReadQuery".to_owned(),
             PeerMessage::ReadIndex { slot, .. } => format!("ReadIndex s{slot}"),
             PeerMessage::HistoryQuery { first, .. } => format!("HistoryQuery s{first}"),
@@ -353,6 +380,7 @@ impl Words {
             PeerMessage::KeyShareQuery => "KeyShareQuery".to_owned(),
             PeerMessage::KeyShare(_) => "KeyShare".to_owned(),
             PeerMessage::Echo { .. } => "Echo".to_owned(),
+            PeerMessage::Load(_) => "Load".to_owned(),
             PeerMessage::ShareQuery { statement } => format!("ShareQuery {}", self::statement(statement)),
             PeerMessage::CheckpointVote { checkpoint, .. } => {
                 format!("CheckpointVote s{} {}", checkpoint.slot, self.state(&checkpoint.digest))
@@ -491,15 +519,17 @@ fn from_contact(frame: &FromContact) -> String {
     match frame {
         FromContact::Welcome { certificate: Some(_), .. } => "Welcome".into(),
         FromContact::Welcome { certificate: None, .. } => "Welcome without a certificate".into(),
-        FromContact::Reply(reply) => {
-            let slot = reply.proof.slot();
-            match &reply.outcome {
-                Outcome::Opened(_) => format!("Reply in s{slot}: a session"),
-                outcome => format!("Reply in s{slot} #{}: {}", reply.about.number, self::outcome(outcome)),
-            }
-        }
+        FromContact::Reply(basic) => reply(&AnyReply::Basic(basic.clone())),
         FromContact::Hint { hint, .. } => format!("Hint: {hint}"),
         FromContact::Addresses(_) => "Addresses".into(),
+    }
+}
+
+fn reply(reply: &AnyReply) -> String {
+    let (slot, place) = (reply.slot(), if reply.freshest_read().is_some() { "after" } else { "in" });
+    match reply.outcome() {
+        Outcome::Opened(_) => format!("Reply {place} s{slot}: a session"),
+        other => format!("Reply {place} s{slot} #{}: {}", reply.about().number, outcome(other)),
     }
 }
 
@@ -554,6 +584,7 @@ fn system(command: &SystemCommand) -> String {
             let how = if matches!(finding, Finding::Ended(_)) { "ended" } else { "does not end" };
             format!("reports that {}/{} {how} in s{}", place.slot, place.position, report.run.block)
         }
+        SystemCommand::ReplyKey(_) => "announces its reply key".to_owned(),
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
         SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
@@ -597,6 +628,7 @@ fn statement(statement: &Statement) -> String {
     match statement {
         Statement::Block(slot) => format!("block s{slot}"),
         Statement::Endpoints(epoch, _) => format!("endpoints e{epoch}"),
+        Statement::ReplyKeys(epoch, count) => format!("{count} reply keys e{epoch}"),
     }
 }
 

@@ -9,6 +9,7 @@ mod confirmation;
 mod crash;
 mod effects;
 pub mod faults;
+mod forgery;
 mod keys;
 mod lanes_checks;
 pub mod members;
@@ -16,6 +17,7 @@ pub mod prepared;
 mod programs;
 mod reads;
 mod reboot;
+mod replies;
 mod rescue;
 mod restart;
 pub mod restore;
@@ -419,6 +421,13 @@ impl World {
             Party::Replica(machine) => machine + self.setting.clients,
             Party::Client(client) => self.first_client + client,
         }
+    }
+
+    /// The shortest one that the network allows.
+    fn round_trip_us(&self, from: Party, to: Party) -> u64 {
+        let regions = self.setting.regions.as_ref();
+        let distance_us = regions.map_or(0, |regions| regions.one_way_us(self.host(from), self.host(to)));
+        2 * (distance_us + self.setting.weather.delay_us_min)
     }
 }
 

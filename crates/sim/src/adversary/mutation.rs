@@ -8,8 +8,12 @@
 //! - The fields come from the encoding, not from a list for each protocol.
 //! - Votes inside certificates and view changes are signed again too.
 
+use std::sync::Arc;
+
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::consents::Consents;
 use smr_consensus::decision::Decision;
 use smr_consensus::lanes::Message as Lanes;
 use smr_consensus::lanes::beginning::ViewCertificate;
@@ -21,9 +25,10 @@ use smr_consensus::{Batch, Entry, LocalReplica, Message as Ordering};
 use smr_crypto::{Digest, Signature};
 use smr_replica::Message;
 use smr_replica::message::{Offer, PeerMessage};
-use smr_wire::{ReplicaId, Reply, Timestamp};
+use smr_wire::{ReplicaId, Timestamp};
 use smr_wire_fuzz::{Dice, Encoding};
 
+use crate::reply::AnyReply;
 use crate::rng::Rng;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,15 +86,26 @@ impl Mutation {
     }
 
     /// The reply that it sends to a client instead of `reply`.
-    pub fn reply(&self, reply: Reply, now: Timestamp) -> Reply {
-        let encoding = Encoding::of(&reply);
+    pub fn reply(&self, reply: AnyReply, now: Timestamp) -> AnyReply {
+        match reply {
+            AnyReply::Basic(reply) => AnyReply::Basic(self.changed(reply, now)),
+            AnyReply::Cosigned { certificates, reply } => {
+                let change = |certificate| Arc::new(self.changed(Arc::unwrap_or_clone(certificate), now));
+                let certificates = certificates.into_iter().map(change).collect();
+                AnyReply::Cosigned { certificates, reply: self.changed(reply, now) }
+            }
+        }
+    }
+
+    fn changed<T: BorshSerialize + BorshDeserialize>(&self, value: T, now: Timestamp) -> T {
+        let encoding = Encoding::of(&value);
         let mut dice = self.dice(encoding.bytes(), now);
         if !dice.chance(self.per_mille) {
-            return reply;
+            return value;
         }
-        let reads = |bytes: &[u8]| smr_wire::decode::<Reply>(bytes, bytes.len()).is_ok();
+        let reads = |bytes: &[u8]| smr_wire::decode::<T>(bytes, bytes.len()).is_ok();
         let changed = encoding.small(&[], &mut dice, reads);
-        changed.map_or(reply, |bytes| smr_wire::decode(&bytes, bytes.len()).expect("it was just read"))
+        changed.map_or(value, |bytes| smr_wire::decode(&bytes, bytes.len()).expect("it was just read"))
     }
 
     fn dice(&self, bytes: &[u8], now: Timestamp) -> Dice {
@@ -156,6 +172,7 @@ impl Signer<'_> {
             }
             SyncMessage::Body { slot, batch } => SyncMessage::Body { slot, batch: self.batch(&batch) },
             SyncMessage::Pruned(certificate) => SyncMessage::Pruned(self.checkpoint(certificate)),
+            SyncMessage::Consents(consents) => SyncMessage::Consents(Consents::sign(self.0, consents.view)),
             unsigned @ (SyncMessage::Status { .. }
             | SyncMessage::Fetch { .. }
             | SyncMessage::Resigns(_)

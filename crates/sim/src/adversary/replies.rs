@@ -21,26 +21,27 @@ impl Adversary {
         outcomes.into_iter().map(lie).collect()
     }
 
-    fn reply(&mut self, mut reply: Reply, now: Timestamp) -> Reply {
+    fn reply(&mut self, mut reply: AnyReply, now: Timestamp) -> AnyReply {
         match self.misdeed {
             Misdeed::LieInReplies => {}
             Misdeed::Mutate | Misdeed::MutateForSome => return self.mutation.reply(reply, now),
             _ => return reply,
         }
-        let session = reply.about.session;
+        let session = reply.about().session;
         let earlier = self.last_replies.insert(session, reply.clone());
         if self.rng.chance(500) {
             lie(&mut reply);
-        } else if let Some(earlier) = earlier.filter(|_| self.rng.chance(500)) {
+        } else if let Some(mut earlier) = earlier.filter(|_| self.rng.chance(500)) {
             // The proof of another command in the session.
-            reply = Reply { about: reply.about, ..earlier };
+            earlier.set_about(reply.about());
+            return earlier;
         }
         reply
     }
 
     /// The replies and pushes that it sends in place of this one.
-    pub fn replies(&mut self, reply: Reply, now: Timestamp) -> Vec<Reply> {
-        match (self.misdeed, reply.about.session == Push::SESSION) {
+    pub fn replies(&mut self, reply: AnyReply, now: Timestamp) -> Vec<AnyReply> {
+        match (self.misdeed, reply.about().session == Push::SESSION) {
             (Misdeed::WithholdPushes, true) => Vec::new(),
             (Misdeed::MeddleWithPushes, true) => self.meddle(reply),
             (Misdeed::MeddleWithPushes, false) => [&self.pushes[..], &[reply], &self.pushes].concat(),
@@ -48,12 +49,12 @@ impl Adversary {
         }
     }
 
-    fn meddle(&mut self, reply: Reply) -> Vec<Reply> {
+    fn meddle(&mut self, reply: AnyReply) -> Vec<AnyReply> {
         if !self.pushes.contains(&reply) {
             self.pushes.push(reply.clone());
         }
         let mut forged = reply.clone();
-        if let Outcome::Answer(push) = &mut forged.outcome
+        if let Outcome::Answer(push) = forged.outcome_mut()
             && let Some(quote) = push.iter().rposition(|byte| *byte == b'"').filter(|at| *at > 0)
         {
             push[quote - 1] ^= 1;
@@ -66,25 +67,27 @@ impl Adversary {
         self.miscomputes = true;
     }
 
-    pub(super) fn lie_in_share(&mut self, message: Message) -> Message {
-        match message {
+    pub(super) fn lie_in_share(&mut self, mut message: Message) -> Message {
+        match &mut message {
             Message::Peer(PeerMessage::Share { statement, .. }) if self.rng.chance(300) => {
-                Message::Peer(bad_share(statement))
+                return Message::Peer(bad_share(*statement));
             }
-            Message::Peer(PeerMessage::ShareOn { statement, digest, share }) => {
+            Message::Peer(
+                PeerMessage::ShareOn { share, .. } | PeerMessage::Cosigned { share: Some(share), .. },
+            ) => {
                 // A share on another statement. Only the combined signature shows that it is wrong.
-                let earlier = self.signed.replace(share).filter(|_| self.rng.chance(300));
-                let share = earlier.unwrap_or(share);
-                Message::Peer(PeerMessage::ShareOn { statement, digest, share })
+                let earlier = self.signed.replace(*share).filter(|_| self.rng.chance(300));
+                *share = earlier.unwrap_or(*share);
             }
-            other => other,
+            _ => {}
         }
+        message
     }
 }
 
 /// Replaces the outcome, so that it does not match the proof.
-pub fn lie(reply: &mut Reply) {
-    reply.outcome = Outcome::Answer(b"another lie".to_vec());
+pub fn lie(reply: &mut AnyReply) {
+    *reply.outcome_mut() = Outcome::Answer(b"another lie".to_vec());
 }
 
 pub(super) fn bad_share(statement: Statement) -> PeerMessage {

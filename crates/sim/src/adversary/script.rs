@@ -58,6 +58,10 @@ impl Adversary {
             Message::Peer(PeerMessage::ShareOn { statement, digest, .. }) => {
                 Some(Message::Peer(PeerMessage::ShareOn { statement, digest, share: BAD_SHARE }).into())
             }
+            Message::Peer(PeerMessage::Cosigned { slot, digest, share, .. }) => {
+                let (signature, share) = (self.local.sign(&digest), share.and(Some(BAD_SHARE)));
+                Some(Message::Peer(PeerMessage::Cosigned { slot, digest, signature, share }).into())
+            }
             Message::Peer(PeerMessage::Chunks { slot, chunks }) => {
                 Some(Message::Peer(bad_chunks(slot, chunks)).into())
             }

@@ -14,8 +14,8 @@ use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
 use smr_replica::{Effect, Event, Halt, Message, Snapshot};
 use smr_wire::client::{FaultModel, WIRE_VERSION, channel_statement};
-use smr_wire::stream::Push;
-use smr_wire::{Call, FromContact, Hint, ReplicaId, Reply, Slot, ToContact};
+use smr_wire::frames::ClientFrame;
+use smr_wire::{Call, FromContact, Hint, ReplicaId, Slot, ToContact};
 
 use super::World;
 use crate::careless;
@@ -23,6 +23,7 @@ use crate::clients::CHANNEL;
 use crate::event::{Letter, Note, Party, SimEvent};
 use crate::host::Machine;
 use crate::observe::{Violation, is_unique};
+use crate::reply::AnyReply;
 use crate::trace::Said;
 use crate::words::Words;
 
@@ -182,21 +183,14 @@ impl World {
                 self.plan(due_us, SimEvent::Chunk { machine, slot, turn, system, application });
             }
             Effect::Reply { connection, reply } => {
-                let clock = self.clock();
-                let replies = match &mut self.machines[machine].adversary {
-                    Some(adversary) => adversary.replies(reply, clock),
-                    None => {
-                        self.fail(self.proves(machine, connection, &reply));
-                        let client =
-                            usize::try_from(connection.0).expect("a connection is a client's index here");
-                        let answers = self.observer.answers(client, &reply);
-                        self.fail(answers);
-                        vec![reply]
-                    }
-                };
-                for reply in replies {
-                    self.send_to_client(machine, connection, &FromContact::Reply(reply));
-                }
+                self.send_reply(machine, connection, AnyReply::Basic(reply))
+            }
+            Effect::Cosigned { connection, reply, certificate } => {
+                self.send_reply(
+                    machine,
+                    connection,
+                    AnyReply::Cosigned { certificates: vec![certificate], reply },
+                );
             }
             Effect::Hint { connection, about, hint } => {
                 self.send_to_client(machine, connection, &FromContact::Hint { about, hint });
@@ -329,25 +323,6 @@ impl World {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Checks that a correct replica sends only provable replies.
-    fn proves(&self, machine: usize, connection: ConnectionId, reply: &Reply) -> Result<(), Violation> {
-        let client = usize::try_from(connection.0).expect("a connection is a client's index here");
-        let client =
-            if reply.about.session == Push::SESSION { Push::CLIENT } else { self.clients.id(client) };
-        let scheme = self.setting.scheme;
-        let is_proven = match reply.statement(&self.group.service, &client) {
-            Some((digest, signature)) => {
-                // A faulty replica can spoil a signature with its share. The client notices.
-                let is_spoiled =
-                    !self.setting.misdeeds.is_empty() && scheme.may_be_spoiled(&digest, &signature);
-                is_spoiled || self.known.get().is_some_and(|key| scheme.verify(key, &digest, &signature))
-            }
-            None => self.machines[machine].model() == FaultModel::Crash,
-        };
-        let wrong = Violation::Wronged { replica: machine, wrong: "sends a client what it cannot prove" };
-        if is_proven || !self.is_correct(machine) { Ok(()) } else { Err(wrong) }
     }
 
     /// Checks that faulty replicas alone cannot make a correct one leave its view.
@@ -583,14 +558,17 @@ impl World {
             Letter::Peer { from, to, message, .. } => {
                 rounds.carry(self.machines[*from].view, *from, *to, message)
             }
-            Letter::ToContact { client, contact, .. } | Letter::ToClient { client, contact, .. } => {
+            Letter::ToContact { client, contact, .. }
+            | Letter::Reply { client, contact, .. }
+            | Letter::ToClient { client, contact, .. } => {
                 rounds.connect(self.machines[*contact].view, *client, *contact)
             }
         }
     }
 
     /// Handles a client's frame, as the gateway of a replica does.
-    pub(super) fn on_contact(&mut self, client: usize, contact: usize, frame: ToContact) {
+    pub(super) fn on_contact(&mut self, client: usize, contact: usize, frame: ClientFrame) {
+        let (frame, accepts) = frame.into_parts();
         let connection = ConnectionId(client as u64);
         match frame {
             ToContact::Hello { .. } => {
@@ -606,6 +584,9 @@ impl World {
                 self.step(contact, Event::Refuted { connection, client, about });
             }
             ToContact::Request(request) => {
+                if self.forges_reply(contact, client, &request) {
+                    return;
+                }
                 if let Call::Close { session } = request.call {
                     self.observer.closes(session);
                 }
@@ -619,7 +600,8 @@ impl World {
                 };
                 match checked {
                     Ok(()) => {
-                        let event = Event::of_request(connection, entry, &*self.machines[contact].host);
+                        let event =
+                            Event::of_request(connection, entry, accepts, &*self.machines[contact].host);
                         if let Event::Reads { entry, .. } = &event {
                             super::reads::keys_of(entry).for_each(|key| self.observer.asks_to_read(key));
                         }
@@ -642,7 +624,7 @@ impl World {
         for (contact, frame) in self.clients.take_frames(client) {
             for contact in self.machines_of(ReplicaId::at(contact)) {
                 let late_us = match (&frame, &self.setting.regions) {
-                    (ToContact::Hello { .. }, Some(regions)) => {
+                    (ClientFrame::Basic(ToContact::Hello { .. }), Some(regions)) => {
                         let one_way_us = regions.one_way_us(self.host(Party::Client(client)), contact);
                         self.setting.handshake_round_trips * 2 * one_way_us
                     }

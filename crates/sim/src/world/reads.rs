@@ -1,12 +1,13 @@
 //! Reads without a slot. The state of each must contain all commands with earlier answers.
 
-use smr_app::HostCommand;
 use smr_app::host::snapshot_reads::{Abandoned, ReadPoint, run_here};
+use smr_app::{CommandOutcome, HostCommand};
 use smr_consensus::{Entry, EntryBody};
+use smr_replica::Event;
+use smr_replica::reads::Asker;
 use smr_replica::sessions::Key;
-use smr_replica::{ConnectionId, Event};
 use smr_wire::Slot;
-use smr_wire::client::CommandId;
+use smr_wire::client::{CommandId, FaultModel};
 
 use super::World;
 use crate::event::{Note, Party};
@@ -19,13 +20,14 @@ impl World {
         &mut self,
         machine: usize,
         slot: Slot,
-        requests: Vec<(ConnectionId, Entry)>,
+        requests: Vec<(Asker, Entry)>,
         commands: &[HostCommand],
     ) {
         for key in requests.iter().flat_map(|(_, request)| keys_of(request)) {
-            self.fail(self.observer.reads(machine, &key, slot));
+            self.watch_read(machine, &key, slot);
         }
         let answers = self.machines[machine].host.read_at_rest(slot, commands);
+        answers.iter().for_each(|answer| self.leak_answer(answer));
         let says = format!("answers {} reads from its state after s{slot}", answers.len());
         self.note(|_| Note::says(Party::Replica(machine), says));
         self.report_later(machine, 10, Event::Read { slot, requests, answers });
@@ -40,14 +42,24 @@ impl World {
         let says = format!("runs {} reads on its snapshot after s{}", commands.len(), point.slot);
         self.note(|_| Note::says(Party::Replica(machine), says));
         for (key, command) in commands {
-            self.fail(self.observer.reads(machine, &key, point.slot));
+            self.watch_read(machine, &key, point.slot);
             let (took_us, outcome) = if command.command.ends_with(ENDLESS.0) {
                 (ENDLESS.1, Err(Abandoned::Hangs))
             } else {
                 let host = self.machines[machine].host.readable().expect("all builds of a run are atomic");
                 (200, run_here(host.begin(point, vec![command], None).remove(0)))
             };
+            if let Ok(CommandOutcome::Answer(answer)) = &outcome {
+                self.leak_answer(answer);
+            }
             self.report_later(machine, took_us, Event::SnapshotRead(vec![(key, outcome)]));
+        }
+    }
+
+    /// Where machines may lie, some signers of a read may lag. There the reply is checked.
+    fn watch_read(&mut self, machine: usize, key: &Key, slot: Slot) {
+        if self.machines[machine].model() == FaultModel::Crash {
+            self.fail(self.observer.reads(machine, key, slot));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The processing of events.
 
+use smr_app::builtin;
 use smr_consensus::Protocol as _;
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Incoming, Input, Message, Version};
@@ -11,6 +12,7 @@ use crate::clients::CHANNEL;
 use crate::event::{Letter, Note, Party, SimEvent};
 use crate::host::{Health, Machine};
 use crate::observe::Violation;
+use crate::setting::Kind;
 use crate::words::Words;
 
 impl World {
@@ -62,11 +64,19 @@ impl World {
                 self.deliver(from, to, (configuration, message));
             }
             Letter::ToContact { client, contact, frame } => self.on_contact(client, contact, frame),
+            Letter::Reply { client, contact, reply } => self.deliver_reply(contact, client, &reply),
             Letter::ToClient { client, contact, frame } => {
                 let version = self.machines[contact].replica.system().version;
+                if matches!(frame, FromContact::Welcome { .. }) {
+                    let round_trip_us = self.round_trip_us(Party::Client(client), Party::Replica(contact));
+                    self.clients.measured(client, self.core_of(contact), round_trip_us, self.now_us);
+                }
                 let contact = self.core_of(contact);
                 if matches!(frame, FromContact::Welcome { .. }) && version >= Version::V0_2_0 {
                     self.clients.reads_deadlines(client, contact, self.now_us);
+                    if self.clients.kind(client) == Kind::Current {
+                        self.clients.cosigns(client, contact, self.now_us);
+                    }
                 }
                 if let FromContact::Welcome { certificate: Some(certificate), .. } = &frame
                     && version >= Version::V0_2_0
@@ -107,9 +117,11 @@ impl World {
         let Machine { adversary: Some(adversary), replica, .. } = &mut self.machines[to] else {
             return self.verify((from, sender), to, (configuration, message));
         };
+        adversary.forger.hear(sender, &message);
         for message in adversary.receive(sender, message, &replica.system().confirmation) {
             self.verify((from, sender), to, (configuration, message));
         }
+        self.send_forged(to);
     }
 
     fn verify(
@@ -143,7 +155,15 @@ impl World {
         let heals_already = self.heals(machine);
         let last_of_old_share = self.replica(machine).system().resharing.since;
         let had_old_share = self.replica(machine).has_share_for(last_of_old_share);
-        self.machines[machine].replica.step(Input { clock, event }, &mut effects);
+        let Machine { replica, host, adversary, .. } = &mut self.machines[machine];
+        if matches!(event, Event::Start) && builtin::find(&self.genesis.application).is_some() {
+            replica.set_builtin();
+        }
+        let event = replica.classify(event, &**host);
+        replica.step(Input { clock, event }, &mut effects);
+        if let Some(adversary) = adversary {
+            adversary.steal_key(replica);
+        }
         let checked = self.replica(machine).check_invariants();
         self.fail(checked.map_err(|invariant| Violation::Replica { replica: machine, invariant }));
         if had_old_share {
@@ -185,5 +205,11 @@ impl World {
 
 /// Whether the effect reveals the replica's state to clients.
 fn answers(effect: &Effect) -> bool {
-    matches!(effect, Effect::Reply { .. } | Effect::Sign { .. } | Effect::Combine { .. })
+    match effect {
+        Effect::Reply { .. } | Effect::Cosigned { .. } | Effect::Sign { .. } | Effect::Combine { .. } => true,
+        Effect::Send { message, .. } | Effect::Broadcast(message) => {
+            matches!(message, Message::Peer(PeerMessage::Cosigned { .. } | PeerMessage::ReadLeaves(_)))
+        }
+        _ => false,
+    }
 }

@@ -2,7 +2,7 @@
 
 use smr_consensus::EngineTimer;
 use smr_replica::{Phase, Timer};
-use smr_wire::{FromContact, Slot, View};
+use smr_wire::{Slot, View};
 
 use crate::scenarios::options::Options;
 use crate::scenarios::record;
@@ -271,9 +271,9 @@ fn alter(world: &mut World, place: usize) -> Result<(), String> {
             let message = world.twist(machine, message).ok_or_else(no_lie)?;
             Letter::Peer { from, to, configuration, message }
         }
-        Letter::ToClient { client, contact, frame: FromContact::Reply(mut reply) } => {
+        Letter::Reply { client, contact, mut reply } => {
             adversary::lie(&mut reply);
-            Letter::ToClient { client, contact, frame: FromContact::Reply(reply) }
+            Letter::Reply { client, contact, reply }
         }
         Letter::ToClient { .. } | Letter::ToContact { .. } => return Err(no_lie()),
     };

@@ -8,7 +8,7 @@ use smr_replica::{Config, Scheduling, Version};
 
 use smr_sim::adversary::{MISDEEDS, Misdeed};
 use smr_sim::erratic::is_erratic;
-use smr_sim::setting::{Setting, hasty_config};
+use smr_sim::setting::{Kind, Setting, hasty_config};
 use smr_sim::threshold::Scheme;
 
 /// The default seed of all keys and simulated signatures.
@@ -22,6 +22,7 @@ pub(crate) struct Options {
     version: Version,
     faults: u16,
     clients: usize,
+    kind: Kind,
     application: String,
     misdeeds: BTreeMap<u16, Misdeed>,
     config: Config,
@@ -38,6 +39,7 @@ impl Default for Options {
             version: Version::LATEST,
             faults: 1,
             clients: 1,
+            kind: Kind::Current,
             application: "kv".into(),
             misdeeds: BTreeMap::new(),
             config: Config { consensus, checkpoint_slots: 32, ..hasty },
@@ -69,6 +71,7 @@ impl Options {
             "seed" => self.seed = number(name, value)?,
             "faults" => self.faults = number(name, value)?,
             "clients" => self.clients = number(name, value)?,
+            "proof" => self.kind = kind(value)?,
             "application" => self.application = application(value)?,
             "window_slots" => ordering.window_slots = number(name, value)?,
             "pipeline_slots" => ordering.pipeline_slots = number(name, value)?,
@@ -97,6 +100,7 @@ impl Options {
             scheduling: Scheduling::sequential(),
             config: self.config,
             clients: self.clients,
+            client_kinds: vec![self.kind],
             commands: 0,
             pause_us_max: 200_000,
             execution_us_max: 0,
@@ -114,6 +118,14 @@ fn release(name: &str) -> Result<Version, String> {
     let mut versions = (1..=Version::LATEST.0).map(Version);
     let found = versions.find(|version| version.to_string() == format!("release {name}"));
     found.ok_or_else(|| format!("there is no release {name:?}; name one such as 0.1.0"))
+}
+
+fn kind(proof: &str) -> Result<Kind, String> {
+    match proof {
+        "reply-keys" => Ok(Kind::Current),
+        "service-key" => Ok(Kind::Released),
+        _ => Err(format!("there is no proof {proof:?}; there are reply-keys and service-key")),
+    }
 }
 
 fn application(name: &str) -> Result<String, String> {

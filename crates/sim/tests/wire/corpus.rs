@@ -11,11 +11,12 @@ use smr_consensus::{Message as Ordering, lanes, pbft};
 use smr_replica::sessions::Session;
 use smr_replica::system::SystemCommand;
 use smr_replica::{Genesis, Message, Order, Settings, Version};
+use smr_sim::clients::Kind;
 use smr_sim::trace::{Said, Trace};
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{World, hasty_config};
 use smr_sim::{Campaign, Misdeed};
-use smr_wire::{FromContact, ToContact};
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire_fuzz::Encoding;
 
 use crate::kinds::Kinds;
@@ -44,7 +45,20 @@ pub(crate) const PBFT: Run =
     Run { protocol: Pbft, version: Version::LATEST, lacks: &["Share", "ReadQuery", "ReadIndex"] };
 pub(crate) const MINBFT: Run = Run { protocol: Minbft, lacks: HYBRID_LACKS, ..PBFT };
 pub(crate) const EBAWA: Run = Run { protocol: Ebawa, ..MINBFT };
-pub(crate) const PAXOS: Run = Run { protocol: Paxos, lacks: &["Share", "Agrees"], ..PBFT };
+pub(crate) const PAXOS: Run = Run {
+    protocol: Paxos,
+    lacks: &[
+        "Share",
+        "Agrees",
+        "Cosigned",
+        "SignaturesWanted",
+        "SharesWanted",
+        "Reads",
+        "ReadLeaves",
+        "ReadsDeclined",
+    ],
+    ..PBFT
+};
 pub(crate) const FIRST_RELEASE: Run = Run {
     protocol: Pbft,
     version: Version::V0_1_0,
@@ -59,10 +73,17 @@ pub(crate) const FIRST_RELEASE: Run = Run {
         "History",
         "Probe",
         "Echo",
+        "Load",
         "SlotResult",
         "Admitted",
         "KeyShareQuery",
         "KeyShare",
+        "Cosigned",
+        "SignaturesWanted",
+        "SharesWanted",
+        "Reads",
+        "ReadLeaves",
+        "ReadsDeclined",
     ],
 };
 
@@ -73,6 +94,7 @@ pub(crate) fn world(Run { protocol, version, .. }: Run) -> World {
     let mut setting = Campaign::new(protocol, 1, Some(Misdeed::StaySilent)).setting(SEED);
     setting.misdeeds.clear();
     setting.version = version;
+    setting.client_kinds = vec![Kind::Current, Kind::Released];
     // Only a primary with a disk proposes ahead.
     setting.durable = protocol == Paxos;
     setting.config = hasty_config();
@@ -143,8 +165,8 @@ impl Corpus {
         keep_all(&mut orders, rare::orders(&genesis));
         Corpus {
             between: complete::<Message>(between),
-            to_contact: complete::<ToContact>(to),
-            from_contact: complete::<FromContact>(from),
+            to_contact: complete::<ClientFrame>(to),
+            from_contact: complete::<ContactFrame>(from),
             system: complete::<SystemCommand>(system),
             orders: complete::<Order>(orders),
             states: all(states),

@@ -7,7 +7,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_replica::sessions::Session;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand, SystemState};
 use smr_replica::{Message, Order};
-use smr_wire::{FromContact, ToContact};
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire_fuzz::{Dice, Encoding, runs};
 
 use crate::corpus::Corpus;
@@ -99,8 +99,8 @@ fn no_bytes_make_a_decoder_panic_or_take_more_memory_than_they_pay_for() {
     let corpus = Corpus::recorded();
     const FRAME: usize = 16 << 20;
     fuzz::<Message>("between replicas", &corpus.between, FRAME);
-    fuzz::<ToContact>("of clients", &corpus.to_contact, FRAME);
-    fuzz::<FromContact>("of contacts", &corpus.from_contact, FRAME);
+    fuzz::<ClientFrame>("of clients", &corpus.to_contact, FRAME);
+    fuzz::<ContactFrame>("of contacts", &corpus.from_contact, FRAME);
     fuzz::<SystemCommand>("commands to the system", &corpus.system, SYSTEM_COMMAND_BYTES_MAX);
     fuzz::<Order>("orders", &corpus.orders, SYSTEM_COMMAND_BYTES_MAX);
     fuzz::<State>("states", &corpus.states, FRAME);
@@ -119,7 +119,7 @@ fn lists_of_the_smallest_elements_and_lengths_that_lie_take_no_more_either() {
                 bytes.extend_from_slice(&count.to_le_bytes());
                 bytes.resize(64 << 10, 0);
                 judge::<Message>("between replicas", &bytes, bytes.len(), &mut tally);
-                judge::<ToContact>("of clients", &bytes[1..], bytes.len(), &mut tally);
+                judge::<ClientFrame>("of clients", &bytes[1..], bytes.len(), &mut tally);
             }
         }
     }

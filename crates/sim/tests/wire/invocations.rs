@@ -1,15 +1,18 @@
 //! Changed frames of contacts for a client. It must not panic, and must not accept an answer that the service
 //! did not sign.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use smr_client::{Config, ContactId, Effect, Event, Invocation, ProofCheck, Ticket};
+use smr_client::{Config, ContactId, Effect, Event, Input, Invocation, ProofCheck, Ticket};
 use smr_crypto::threshold::ServiceSignature;
-use smr_crypto::{Digest, IdentityKey, merkle};
+use smr_crypto::{Claim, Digest, IdentityKey, Verifier, merkle};
 use smr_wire::client::{CommandId, ProofKind};
+use smr_wire::cosigned::{Branch, CosignedProof, CosignedReply, ReadRequest};
+use smr_wire::frames::ContactFrame;
+use smr_wire::reply_keys::{ReplyKeyCertificate, ReplyKeys};
 use smr_wire::{
-    Call, ClientId, FromContact, Outcome, Reply, ReplyProof, Request, ServiceId, SessionId, Slot, Timestamp,
-    ToContact,
+    Call, Epoch, FromContact, Outcome, ReplicaId, Reply, ReplyProof, Request, ServiceId, SessionId, Slot,
+    Timestamp, ToContact,
 };
 use smr_wire_fuzz::{Dice, Encoding, runs};
 
@@ -25,6 +28,11 @@ const STREAK: usize = 60;
 /// Maximum number of effects of one frame: a few for each call.
 const EFFECTS_MAX: usize = 5 * STREAK;
 
+static VERIFIER: LazyLock<Arc<Verifier>> = LazyLock::new(|| Arc::new(Verifier::simulated([3; 32])));
+
+static REPLY_KEYS: LazyLock<[IdentityKey; 3]> =
+    LazyLock::new(|| [4, 5, 6].map(|seed| IdentityKey::from_seed(&[seed; 32]).known_to(VERIFIER.clone())));
+
 /// The simulated service. Only this file creates its signatures.
 struct Service;
 
@@ -35,21 +43,46 @@ impl Service {
         ServiceSignature(bytes)
     }
 
-    fn reply(client: ClientId, about: CommandId, outcome: Outcome) -> FromContact {
-        let tree = merkle::Tree::new(vec![Reply::leaf(&client, &about, &outcome)]);
-        let (slot, service) = (Slot(about.number.0), service());
-        let signature = Service::sign(&Reply::block_statement(&service, slot, &tree.root(), 1));
-        FromContact::Reply(Reply {
-            about,
-            outcome,
-            proof: ReplyProof::Certified { slot, path: tree.path(0), signature },
-        })
+    fn certificate() -> ReplyKeyCertificate {
+        let keys = REPLY_KEYS.iter().map(|key| Some(key.public())).collect();
+        let keys =
+            ReplyKeys { service: service(), epoch: Epoch(1), write_threshold: 2, read_threshold: 3, keys };
+        ReplyKeyCertificate { signature: Service::sign(&keys.statement()), keys }
+    }
+
+    /// The three kinds of proof take turns.
+    fn reply(request: &Request, about: CommandId, outcome: Outcome) -> ContactFrame {
+        let tree = merkle::Tree::new(vec![Reply::leaf(&request.client, &about, &outcome)]);
+        let (slot, keys) = (Slot(about.number.0), Service::certificate().keys);
+        let block = Reply::block_statement(&keys.service, slot, &tree.root(), 1);
+        let branch = |statement: Digest| {
+            let signatures =
+                (0..).map(ReplicaId).zip(REPLY_KEYS.iter().map(|key| key.sign(&statement))).collect();
+            Branch { slot, path: tree.path(0), signatures }
+        };
+        let proof = match (about.number.0 % 3, &outcome) {
+            (0, _) => CosignedProof::Block(branch(ReplyKeys::block_statement(keys.epoch, &block))),
+            (1, Outcome::Answer(_)) => {
+                let reads = merkle::Tree::new(vec![ReadRequest::of(request).leaf(about.number, &outcome)]);
+                CosignedProof::Read(vec![branch(keys.read_statement(slot, &reads.root(), 1))])
+            }
+            _ => {
+                let proof =
+                    ReplyProof::Certified { slot, path: tree.path(0), signature: Service::sign(&block) };
+                return FromContact::Reply(Reply { about, outcome, proof }).into();
+            }
+        };
+        ContactFrame::Cosigned(CosignedReply { about, outcome, proof })
     }
 }
 
 impl ProofCheck for Service {
     fn verify(&self, statement: &Digest, signature: &ServiceSignature) -> bool {
         Service::sign(statement) == *signature
+    }
+
+    fn verify_claims(&self, claims: &[Claim]) -> bool {
+        VERIFIER.verify_certificate(claims)
     }
 }
 
@@ -61,7 +94,7 @@ struct Client {
     invocation: Invocation,
     clock: Timestamp,
     /// Valid replies to the client's requests.
-    replies: Vec<FromContact>,
+    replies: Vec<ContactFrame>,
     tickets: u64,
     answered: u64,
 }
@@ -86,15 +119,19 @@ impl Client {
         self.step(Event::Call { ticket, command });
     }
 
-    fn step(&mut self, event: Event) {
-        let mut events = vec![event];
+    fn step(&mut self, input: impl Into<Input>) {
+        let mut events = vec![input.into()];
         while let Some(event) = events.pop() {
             let mut effects = Vec::new();
-            self.invocation.step(self.clock, [event], &mut effects);
+            self.invocation.advance(self.clock, [event], &mut effects);
             assert!(effects.len() <= EFFECTS_MAX, "{} effects follow", effects.len());
             for effect in effects {
                 match effect {
-                    Effect::Connect(contact) => events.push(Event::Connected(contact, ProofKind::Certified)),
+                    Effect::Connect(contact) => events.extend([
+                        Input::Frame { contact, frame: ContactFrame::ReplyKeys(Service::certificate()) },
+                        Event::Connected(contact, ProofKind::Certified).into(),
+                        Input::Cosigns(contact),
+                    ]),
                     Effect::Send { frame: ToContact::Request(request), .. } => self.serve(&request),
                     Effect::Done { ticket, result } => self.done(ticket, result.ok().map(|one| one.outcome)),
                     _ => {}
@@ -105,7 +142,7 @@ impl Client {
 
     /// Answers each command with its own bytes, which are the number of its ticket.
     fn serve(&mut self, request: &Request) {
-        let reply = |about, outcome| Service::reply(request.client, about, outcome);
+        let reply = |about, outcome| Service::reply(request, about, outcome);
         match &request.call {
             Call::Open { nonce, .. } => {
                 self.replies.push(reply(CommandId::opening(*nonce), Outcome::Opened(SessionId(7))));
@@ -141,17 +178,17 @@ fn no_frame_makes_a_client_panic_or_accept_an_unsigned_reply() {
             let own = dice.pick(&client.replies).map(Encoding::of);
             let encoding = own.as_ref().filter(|_| dice.draw() % 10 < 8);
             let encoding = encoding.or_else(|| dice.pick(corpus)).expect("some").clone();
-            let reads = |bytes: &[u8]| smr_wire::decode::<FromContact>(bytes, bytes.len()).is_ok();
+            let reads = |bytes: &[u8]| smr_wire::decode::<ContactFrame>(bytes, bytes.len()).is_ok();
             // One of eight frames stays unchanged, so that the client makes progress.
             let bytes = match dice.below(8) {
                 0 => encoding.bytes().to_vec(),
                 _ => encoding.wild(corpus, &mut dice, reads),
             };
             counted.one();
-            if let Ok(frame) = smr_wire::decode::<FromContact>(&bytes, bytes.len()) {
+            if let Ok(frame) = smr_wire::decode::<ContactFrame>(&bytes, bytes.len()) {
                 read += 1;
                 let contact = ContactId(u32::try_from(dice.below(4)).expect("few"));
-                client.step(Event::Frame { contact, frame });
+                client.step(Input::Frame { contact, frame });
             }
             client.clock = client.clock.plus_ms(dice.draw() % 200);
             client.step(Event::Timer);

@@ -7,6 +7,8 @@ use smr_consensus::{Message as Ordering, lanes, pbft};
 use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemCommand;
 use smr_replica::{Message, Order};
+use smr_wire::cosigned::{CosignedProof, CosignedReply};
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire::{Call, FromContact, Hint, Outcome, Reply, ReplyProof, Request, ToContact};
 
 pub(crate) trait Kinds {
@@ -39,9 +41,11 @@ kinds! { PeerMessage:
     KeyShareQuery KeyShare
     Share ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
     Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
-    Probe Echo SlotResult Admitted;
+    Probe Echo Load SlotResult Admitted Cosigned SignaturesWanted SharesWanted Reads ReadLeaves ReadsDeclined;
 }
-kinds! { SyncMessage<C> where C: Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns Misses; }
+kinds! { SyncMessage<C> where C:
+    Forward ViewChangeVotes Status Fetch Decided Pruned FetchBody Body Resigns Misses Consents;
+}
 kinds! { pbft::Message: Proposal Vote ViewChange NewView;
     "" Self::SyncMessage(sync) => sync: SyncMessage<()>
 }
@@ -57,9 +61,15 @@ kinds! { FromContact: Welcome Addresses;
     "Hint " Self::Hint { hint, .. } => hint: Hint,
     "Reply " Self::Reply(reply) => reply: Reply
 }
+kinds! { ClientFrame: Cosignable; "" Self::Basic(message) => message: ToContact }
+kinds! { CosignedProof: Block Read; }
+kinds! { ContactFrame: ReplyKeys;
+    "" Self::Basic(message) => message: FromContact,
+    "Cosigned " Self::Cosigned(CosignedReply { proof, .. }) => proof: CosignedProof
+}
 kinds! { SystemCommand:
     Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit
-    Confirm Doubt Repair Adopt Staged ProviderKeys Purge;
+    Confirm Doubt Repair Adopt Staged ProviderKeys Purge ReplyKey;
 }
 
 /// No match on it is exhaustive outside its crate. So its kinds are the tags beyond which its decoder reads.

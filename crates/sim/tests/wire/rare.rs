@@ -26,6 +26,7 @@ use smr_replica::{
     ZoneReadmission,
 };
 use smr_wire::client::CommandId;
+use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire::{
     Call, ClientId, Epoch, FromContact, Hint, Outcome, Refusal, ReplicaId, Reply, Request, SessionId, Slot,
     Timestamp, ToContact, View,
@@ -52,12 +53,16 @@ pub(crate) fn messages(message: &Message, genesis: &Genesis) -> Vec<Message> {
     all
 }
 
-fn sync<C>(view: View, slot: Slot, batch: &Batch) -> [SyncMessage<C>; 4] {
+fn sync<C>(view: View, slot: Slot, batch: &Batch) -> [SyncMessage<C>; 5] {
     [
         SyncMessage::FetchBody { slot, digest: batch.digest() },
         SyncMessage::Body { slot, batch: batch.clone() },
         SyncMessage::Resigns(view),
         SyncMessage::Misses(ReplicaId(0)),
+        SyncMessage::Consents(smr_consensus::consents::Consents {
+            view: view.next(),
+            signatures: Vec::new(),
+        }),
     ]
 }
 
@@ -67,6 +72,12 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
             PeerMessage::Moved(offer.certificate.clone()),
             PeerMessage::Reconfigured(Box::new(reconfiguration(genesis))),
         ],
+        &PeerMessage::Cosigned { slot, digest, .. } => {
+            vec![PeerMessage::Agrees { statement: Statement::Block(slot), digest }]
+        }
+        PeerMessage::ReadLeaves(signed) => {
+            vec![PeerMessage::ReadsDeclined(signed.leaves.iter().map(|(ticket, _)| *ticket).collect())]
+        }
         PeerMessage::Results { first, hashes } => vec![
             PeerMessage::ShareQuery { statement: Statement::Block(*first) },
             PeerMessage::CommandResults { slot: *first, hashes: hashes.clone() },
@@ -75,6 +86,10 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
                 digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
             },
             PeerMessage::History { first: *first, confirmed: first.next() },
+            PeerMessage::Load(smr_replica::primary_choice::LoadReport {
+                share: 700,
+                round_trips_ms: vec![92; genesis.members.len()],
+            }),
             PeerMessage::KeyShareQuery,
             PeerMessage::KeyShare(smr_wire::decode(&[1; 34], 34).expect("a share")),
             PeerMessage::Admitted {
@@ -95,38 +110,38 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
 }
 
 /// `frame`, and rare ones of the same client.
-pub(crate) fn to_contact(frame: &ToContact) -> Vec<ToContact> {
-    let mut all = vec![frame.clone()];
-    if let ToContact::Request(request) = frame {
+pub(crate) fn to_contact(frame: &ClientFrame) -> Vec<ClientFrame> {
+    let mut rare = Vec::new();
+    if let ClientFrame::Basic(ToContact::Request(request)) = frame {
         let refute = |about| ToContact::Refute { client: request.client, about };
-        all.extend(CommandId::all(&request.call).into_iter().map(refute));
+        rare.extend(CommandId::all(&request.call).into_iter().map(refute));
         let call = Call::Close { session: SessionId(1) };
-        all.push(ToContact::Request(Request { call, ..request.clone() }));
+        rare.push(ToContact::Request(Request { call, ..request.clone() }));
     }
-    all
+    rare.into_iter().map(Into::into).chain([frame.clone()]).collect()
 }
 
 /// `frame`, and rare ones that the contact could have sent in its place.
-pub(crate) fn from_contact(frame: &FromContact) -> Vec<FromContact> {
-    let mut all = vec![frame.clone()];
+pub(crate) fn from_contact(frame: &ContactFrame) -> Vec<ContactFrame> {
+    let mut rare = Vec::new();
     match frame {
-        FromContact::Welcome { certificate: Some(certificate), .. } => {
-            all.push(FromContact::Addresses(certificate.endpoints.contacts.clone()));
+        ContactFrame::Basic(FromContact::Welcome { certificate: Some(certificate), .. }) => {
+            rare.push(FromContact::Addresses(certificate.endpoints.contacts.clone()));
         }
-        FromContact::Reply(reply) => {
+        ContactFrame::Basic(FromContact::Reply(reply)) => {
             let outcomes = [Outcome::Refused(Refusal::Stale), Outcome::Fault("it failed".into())];
-            all.extend(outcomes.map(|outcome| FromContact::Reply(Reply { outcome, ..reply.clone() })));
+            rare.extend(outcomes.map(|outcome| FromContact::Reply(Reply { outcome, ..reply.clone() })));
             let hints = [
                 Hint::Busy,
                 Hint::NotReady,
                 Hint::TooLarge { bytes_max: 9 },
                 Hint::Unacceptable("no".into()),
             ];
-            all.extend(hints.map(|hint| FromContact::Hint { about: Some(reply.about), hint }));
+            rare.extend(hints.map(|hint| FromContact::Hint { about: Some(reply.about), hint }));
         }
         _ => {}
     }
-    all
+    rare.into_iter().map(Into::into).chain([frame.clone()]).collect()
 }
 
 pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
