@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! runs pbft [--misdeed NAME] [--disk] [--atomic | --bank | --pairings]   as `smrcloud simulate`
+//! runs pbft [--misdeed NAME] --released                                  some clients need the service key
 //! runs pbft [--disk] --confirm | --mistakes                              under the setting `confirm`
 //! runs twins                                                             one replica is two machines
 //! runs store                                                             the store on simulated disks
@@ -20,6 +21,7 @@ mod store;
 use std::process::{Command, ExitCode};
 
 use smr_consensus::ProtocolName;
+use smr_sim::clients::Kind;
 use smr_sim::mistakes::Mistakes;
 use smr_sim::threshold::Scheme;
 use smr_sim::trace::Trace;
@@ -96,6 +98,7 @@ fn read(words: &[String]) -> Ground {
             "--confirm" => confirms = true,
             "--mistakes" => has_mistakes = true,
             "--bank" => is_wanted = |setting| setting.application == "bank",
+            "--released" => is_wanted = |setting| setting.client_kinds.contains(&Kind::Released),
             "--pairings" => is_wanted = |setting| setting.scheme == Scheme::Real,
             other => panic!("there is no option {other}"),
         }

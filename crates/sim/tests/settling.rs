@@ -8,6 +8,7 @@ use smr_replica::{Config, Scheduling, Version};
 use smr_sim::Misdeed;
 use smr_sim::careless::CARELESS;
 use smr_sim::check::linear;
+use smr_sim::clients::Kind;
 use smr_sim::history::{Ask, BankOp, Record};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -28,6 +29,7 @@ fn setting(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> Setting 
         pause_us_max: 200_000,
         misdeeds,
         config,
+        client_kinds: vec![Kind::Current, Kind::Released],
         client_config: smr_client::Config { deadline_ms: 120_000, ..Setting::calm(protocol).client_config },
         durable: true,
         ..Setting::calm(protocol)

@@ -6,6 +6,7 @@ use smr_client::Follower;
 use smr_consensus::ProtocolName::{self, Ebawa, Paxos, Pbft};
 use smr_replica::Scheduling;
 use smr_sim::Misdeed;
+use smr_sim::clients::Kind;
 use smr_sim::events::{EVENTS, times};
 use smr_sim::history::{Ask, BankOp, Record};
 use smr_sim::trace::Trace;
@@ -31,6 +32,7 @@ fn world_of(calm: Setting, misdeed: Option<Misdeed>, seed: u64) -> World {
         scheduling: if seed.is_multiple_of(2) { Scheduling::auto() } else { calm.scheduling.clone() },
         misdeeds: misdeed.map(|misdeed| (1, misdeed)).into_iter().collect(),
         clients: CLIENTS,
+        client_kinds: vec![Kind::Current, Kind::Released],
         commands: 10,
         pause_us_max: 100_000,
         durable: true,
