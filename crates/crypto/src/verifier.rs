@@ -6,14 +6,16 @@
 //! rule that no check of many can follow. It holds until all replicas know the new one
 //! ([`Verifier::verify_together`]).
 
+mod batch;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use chacha20::ChaCha20Rng;
-use chacha20::rand_core::SeedableRng;
-use ed25519_zebra::{VerificationKey, VerificationKeyBytes, batch};
+use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
+use ed25519_zebra::VerificationKey;
 
+use self::batch::Batch;
 use crate::keys::simulated;
 use crate::{Digest, IdentityKey, PublicKey, Signature};
 
@@ -32,14 +34,21 @@ pub struct Verifier {
     known: Mutex<Known>,
     capacity: usize,
     /// Decoded keys, because decoding takes a fifth of a verification. `None` for keys that sign nothing.
-    keys: Mutex<BTreeMap<PublicKey, Option<VerificationKey>>>,
+    keys: Mutex<BTreeMap<PublicKey, Option<Decoded>>>,
     /// Whether signatures are valid by ZIP 215.
     together: AtomicBool,
     /// Set in a simulation only.
     secret: Option<[u8; 32]>,
 }
 
-/// Most decoded keys, 300 bytes each.
+/// A key in the forms for one signature and for many.
+#[derive(Clone, Copy, Debug)]
+struct Decoded {
+    alone: VerificationKey,
+    point: EdwardsPoint,
+}
+
+/// Most decoded keys, 600 bytes each.
 const KEYS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -127,33 +136,29 @@ impl Verifier {
         if claims.is_empty() {
             return true;
         }
-        let keys: Option<Vec<VerificationKey>> =
-            claims.iter().map(|(claim, _)| self.decoded(&claim.key)).collect();
-        let Some(keys) = keys else { return false };
-        if let ([(claim, _)], [key]) = (claims, &keys[..]) {
-            return key.verify(&claim.signature.0.into(), &claim.statement.0).is_ok();
+        if let [(Claim { key, statement, signature }, _)] = claims {
+            let is_valid = |key: Decoded| key.alone.verify(&signature.0.into(), &statement.0).is_ok();
+            return self.decoded(key).is_some_and(is_valid);
         }
-        let mut all = batch::Verifier::new();
-        for (claim, _) in claims {
-            all.queue((
-                VerificationKeyBytes::from(claim.key.0),
-                claim.signature.0.into(),
-                &claim.statement.0,
-            ));
+        let mut seed = blake3::Hasher::new();
+        for (_, memo) in claims {
+            seed.update(&memo.0);
         }
-        // An author of signatures thereby chooses the factors, too, but cannot aim at any.
-        let memos: Vec<&[u8]> = claims.iter().map(|(_, memo)| &memo.0[..]).collect();
-        all.verify(ChaCha20Rng::from_seed(Digest::of("SMRCLOUD-FACTORS-V1", &memos).0)).is_ok()
+        let mut batch = Batch::new(*seed.finalize().as_bytes());
+        let added = claims.iter().try_for_each(|(Claim { key, statement, signature }, _)| {
+            batch.add((*key, self.decoded(key)?.point), statement, signature)
+        });
+        added.is_some() && batch.is_valid()
     }
 
     /// The key, unless it is invalid or of small order.
-    fn decoded(&self, key: &PublicKey) -> Option<VerificationKey> {
+    fn decoded(&self, key: &PublicKey) -> Option<Decoded> {
         let lock = || self.keys.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         if let Some(known) = lock().get(key) {
             return *known;
         }
-        let is_usual = ed25519_dalek::VerifyingKey::from_bytes(&key.0).is_ok_and(|key| !key.is_weak());
-        let decoded = is_usual.then(|| VerificationKey::try_from(key.0).ok()).flatten();
+        let point = CompressedEdwardsY(key.0).decompress().filter(|point| !point.is_small_order());
+        let decoded = point.and_then(|point| Some(Decoded { alone: key.0.try_into().ok()?, point }));
         let mut keys = lock();
         // Keys of strangers can push out others, which are then decoded again.
         if keys.len() >= KEYS_MAX {
@@ -179,7 +184,10 @@ impl IdentityKey {
 }
 
 fn memo(claim: &Claim) -> Digest {
-    Digest::plain(&[&claim.key.0, &claim.statement.0, &claim.signature.0])
+    let mut bytes = [0; 128];
+    bytes[..64].copy_from_slice([claim.key.0, claim.statement.0].as_flattened());
+    bytes[64..].copy_from_slice(&claim.signature.0);
+    Digest(*blake3::hash(&bytes).as_bytes())
 }
 
 #[cfg(test)]
@@ -243,6 +251,37 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_batch_refuses_each_changed_bit_as_the_library_does_alone() {
+        let (verifier, good) = (Verifier::new(0), claims(2));
+        for bit in 0..1024 {
+            let mut claim = good[0];
+            let Claim { key, statement, signature } = &mut claim;
+            let mut bytes = key.0.iter_mut().chain(&mut statement.0).chain(&mut signature.0);
+            *bytes.nth(bit / 8).unwrap() ^= 1 << (bit % 8);
+            assert!(!verifier.verify_certificate(&[claim]), "{bit}");
+            assert!(!verifier.verify_certificate(&[good[0], claim, good[1]]), "{bit}");
+        }
+        assert!(verifier.verify_certificate(&[good[0], good[0], good[1]]));
+    }
+
+    #[test]
+    fn errors_that_cancel_out_and_unreduced_scalars_are_refused() {
+        let (verifier, good) = (Verifier::new(0), claims(2));
+        let mut swapped = good.clone();
+        for (claim, other) in swapped.iter_mut().zip(good.iter().rev()) {
+            claim.signature.0[32..].copy_from_slice(&other.signature.0[32..]);
+        }
+        assert!(!verifier.verify_certificate(&swapped));
+        // Adds the order of the group, which is -1 with a carry of 1.
+        let (mut unreduced, mut carry) = (good, 1);
+        let minus_one = (-curve25519_dalek::Scalar::ONE).to_bytes();
+        for (byte, added) in unreduced[0].signature.0[32..].iter_mut().zip(minus_one) {
+            [*byte, carry] = (u16::from(*byte) + u16::from(added) + u16::from(carry)).to_le_bytes();
+        }
+        assert!(!verifier.verify_certificate(&unreduced) && !verifier.verify_certificate(&unreduced[..1]));
+    }
+
     /// All signatures of small order: an encoding of each such point as the key and as the first half of the
     /// signature, and zero as the other half. Source: ZIP 215, test vectors.
     #[test]
@@ -266,7 +305,7 @@ mod tests {
     /// A point of small order added to the first half of a signature: the stricter rule refuses it.
     #[test]
     fn both_ways_agree_on_a_signature_that_the_earlier_rule_refuses() {
-        use curve25519_dalek::{constants, edwards::EdwardsPoint, scalar::Scalar};
+        use curve25519_dalek::{constants, scalar::Scalar};
         use sha2::{Digest as _, Sha512};
         let secret = Scalar::from(12_345u64);
         let key = EdwardsPoint::mul_base(&secret).compress().0;
