@@ -2,7 +2,7 @@
 //! engine adds how slots are proposed and decided, and how views begin.
 
 mod distance;
-mod gathering;
+pub mod gathering;
 mod outline;
 mod proposing;
 mod request_timer;

@@ -29,20 +29,20 @@ const STRIKES_MAX: u32 = 7 * STRIKES_PER_MISS;
 
 /// What a proposer sees when it could propose.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seen {
-    pub(super) clock: Timestamp,
-    pub(super) decided: Slot,
+pub struct Seen {
+    pub clock: Timestamp,
+    pub decided: Slot,
     /// Whether all its slots are settled.
-    pub(super) is_settled: bool,
+    pub is_settled: bool,
     /// Number of commands that have reached it since its start.
-    pub(super) arrived: u64,
+    pub arrived: u64,
     /// Whether there is something to propose that may wait.
-    pub(super) may_wait: bool,
+    pub may_wait: bool,
 }
 
 /// What follows for the next proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Wait {
+pub enum Wait {
     No,
     /// It waits from now on, at most for this many ms.
     Begins(u64),
@@ -51,7 +51,7 @@ pub(super) enum Wait {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Gathering {
+pub struct Gathering {
     /// The last proposal and its number of commands, until it is decided.
     open: Option<(Slot, u64)>,
     /// The time of that proposal, until it is settled.
@@ -70,14 +70,14 @@ pub(super) struct Gathering {
 
 impl Gathering {
     /// Notes a proposal with this many commands.
-    pub(super) fn proposed(&mut self, slot: Slot, clock: Timestamp, commands: u64) {
+    pub fn proposed(&mut self, slot: Slot, clock: Timestamp, commands: u64) {
         self.open = (self.pause == 0).then_some((slot, commands));
         (self.proposed, self.until, self.is_waiting) = (Some(clock), Timestamp(0), false);
         self.pause = self.pause.saturating_sub(1);
     }
 
     /// Whether the next proposal waits.
-    pub(super) fn wait(&mut self, seen: Seen, wait_max_ms: u64) -> Wait {
+    pub fn wait(&mut self, seen: Seen, wait_max_ms: u64) -> Wait {
         if let Some((_, commands)) = self.open.take_if(|(slot, _)| *slot <= seen.decided) {
             // Any load brings enough commands in the end. The wait was good if none has come since.
             if self.gathered.take() == Some(seen.arrived) {

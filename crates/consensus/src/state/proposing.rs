@@ -8,8 +8,8 @@ use crate::batch::{Batch, Entry};
 use crate::batcher;
 use crate::protocol::EngineTimer;
 
-/// A proposal waits for clients for at most `slow_turn_ms` divided by this. No replica finds that slow.
-const GATHERING_SHARE: u64 = 5;
+/// A proposal waits for clients for at most this share of `slow_turn_ms`. Replicas find half of it slow.
+const GATHERING_PERCENT: u64 = 40;
 
 impl<E: VotingEngine> EngineState<E> {
     /// The batch to propose in `slot` now, if it is time for one, given how many slots are open.
@@ -59,7 +59,7 @@ impl<E: VotingEngine> EngineState<E> {
             arrived: pool.commands_arrived(),
             may_wait: may_grow && self.distance.is_short() && !self.fills(slot),
         };
-        let wait_max_ms = self.config.slow_turn_ms.min(self.config.patience_ms) / GATHERING_SHARE;
+        let wait_max_ms = self.config.slow_turn_ms.min(self.config.patience_ms) * GATHERING_PERCENT / 100;
         let wait = self.gathering.wait(seen, wait_max_ms);
         match wait {
             Wait::Begins(ms) => self.effects.arm(EngineTimer::Gathering, ms),
