@@ -752,7 +752,7 @@ mod tests {
         assert_eq!(blocks.find(&key(1)), Some((Slot(1), 0)));
         let mut waiting = Waiting::default();
         [1, 2].into_iter().for_each(|number| {
-            waiting.add(key(number), crate::ConnectionId(1), smr_wire::frames::Accepts::ServiceKey)
+            waiting.add(key(number), crate::ConnectionId(1), smr_wire::frames::Accepts::ServiceKey);
         });
         assert_eq!(blocks.answered_by(Slot(2), &waiting).collect::<Vec<_>>(), [key(2)]);
         blocks.add(Slot(17), closed(vec![stale()]));

@@ -417,7 +417,8 @@ fn a_state_that_is_cut_into_chunks_late_gets_no_vote_once_its_checkpoint_is_stab
 
 #[test]
 fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
-    let mut bench = Bench::new(cramped());
+    // The bench would take a checkpoint while it holds slots.
+    let mut bench = Bench::new(Config { checkpoint_slots: 16, ..cramped() });
     let session = bench.open();
     bench.held = Some(VecDeque::new());
     bench.command(session, 1..=1);

@@ -101,7 +101,7 @@ pub struct Config {
     pub ceremony_ms: u64,
     /// Time for which an endpoint certificate is valid, in ms of agreed time. It is renewed after half of it.
     pub endpoints_valid_ms: u64,
-    /// 1 if clients need the signature of the service for each reply, even if the protocol assumes that
+    /// 1 if clients need signatures on each reply, even if the protocol assumes that
     /// machines only crash. 0 if they then believe each replica.
     pub certified_replies: u32,
     /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round

@@ -27,13 +27,12 @@ impl Replica {
         if !self.uses_reply_keys() || !self.demand.renew(accepts, first) {
             return;
         }
-        match accepts {
-            Accepts::ReplyKeys => self.broadcast(PeerMessage::SignaturesWanted { first }),
-            Accepts::ServiceKey => {
-                let until = first.plus(DEMAND_SLOTS);
-                self.add_share_demand(until);
-                self.broadcast(PeerMessage::SharesWanted { until });
-            }
+        if accepts == Accepts::ReplyKeys {
+            self.broadcast(PeerMessage::SignaturesWanted { first });
+        } else {
+            let until = first.plus(DEMAND_SLOTS);
+            self.add_share_demand(until);
+            self.broadcast(PeerMessage::SharesWanted { until });
         }
     }
 

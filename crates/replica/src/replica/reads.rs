@@ -10,6 +10,7 @@
 //! configuration changes, if too few replicas answer in time, or if the application is not at rest. An
 //! atomic application need not be at rest, and its reads wait in most of these cases; see [`snapshots`].
 
+mod batching;
 mod gathering;
 mod queries;
 mod repeats;
@@ -126,7 +127,8 @@ impl Replica {
     fn may_read(&self) -> bool {
         let ends = self.system.configurations.barrier().is_some() || self.is_at_the_end();
         let is_closed = self.is_silent() || self.takes_no_commands() || self.transfer.is_wanted();
-        self.config.certified_replies == 0 && self.endpoints.is_some() && !ends && !is_closed
+        let has_proof = self.config.certified_replies == 0 || !self.is_believed();
+        has_proof && self.endpoints.is_some() && !ends && !is_closed
     }
 
     /// Does all that the step has made possible.

@@ -17,6 +17,7 @@ use smr_wire::frames::Accepts;
 use smr_wire::reply_keys::ReplyKeyCertificate;
 use smr_wire::{Epoch, ReplicaId, Slot};
 
+use super::batching::Batching;
 use super::routing::{Route, Routing};
 use super::tally::{Limits, Next, Own, Proven, Tally, Vote};
 use super::{Read, keys_of, request_of};
@@ -25,8 +26,7 @@ use crate::interface::message::PeerMessage;
 use crate::interface::reads::{Asker, COMMANDS_MAX, ReadBatch, ReadLeaves, Ticket, tree};
 use crate::replica::Replica;
 
-/// Waits are counted in ticks of this length, so a pause of the contact makes no peer late. It is also the
-/// longest wait of a request for the batch before it.
+/// Waits are counted in ticks of this length, so a pause of the contact makes no peer late.
 const TICK_MS: u64 = 5;
 
 /// Time beyond the round trips after which a peer is late, in ms.
@@ -42,8 +42,7 @@ pub(super) struct Gathering {
     next_number: u64,
     /// Requests from this number on wait for the next batch.
     first_unsent: u64,
-    /// The first request of the last batch, until one of its requests or a tick has ended.
-    awaited: Option<u64>,
+    batching: Batching,
     is_armed: bool,
     routing: Routing,
 }
@@ -67,6 +66,10 @@ impl Gathering {
 
     pub(super) fn note_own(&mut self, Ticket { request, command }: Ticket, own: Own) {
         self.open.entry(request).and_modify(|open| open.tally.note_own(command, own));
+    }
+
+    pub(super) fn note_joined(&mut self, request: u64, ran_ms: u64) {
+        self.open.entry(request).and_modify(|open| open.tally.note_joined(ran_ms));
     }
 
     pub(super) fn note_failure(&mut self, request: u64) {
@@ -98,6 +101,7 @@ impl Replica {
                 Open { read: read.clone(), route, epoch, floor: Slot(0), asked: Arc::default(), tally };
             gathering.open.insert(gathering.next_number, open);
             gathering.next_number += 1;
+            gathering.batching.note_arrival(read.entry.commands());
         }
         route == Route::Peers
     }
@@ -111,13 +115,14 @@ impl Replica {
 
     /// Sends the next batch if it is due. Returns whether it did.
     pub(super) fn continue_gathering(&mut self) -> bool {
-        let Gathering { first_unsent, next_number, awaited, .. } = self.reading.gathering;
+        let Gathering { first_unsent, next_number, .. } = self.reading.gathering;
         if !self.reading.gathering.open.is_empty()
             && !std::mem::replace(&mut self.reading.gathering.is_armed, true)
         {
             self.arm(Timer::Reads, TICK_MS);
         }
-        if first_unsent == next_number || awaited.is_some() {
+        let is_quick = first_unsent < next_number && self.reading.is_builtin && !self.is_distant();
+        if !self.reading.gathering.batching.sends(self.clock, first_unsent, is_quick) {
             return false;
         }
         let mut floor = self.read_index().unwrap_or(self.system.slot);
@@ -130,7 +135,7 @@ impl Replica {
         let is_asked = |it: &ReplicaId| *it == self.local.me || quickest.is_none_or(|all| all.contains(it));
         let asked: Arc<[ReplicaId]> = self.local.group.members().filter(is_asked).collect();
         let gathering = &mut self.reading.gathering;
-        (gathering.first_unsent, gathering.awaited) = (next_number, Some(first_unsent));
+        gathering.first_unsent = next_number;
         for (_, open) in gathering.open.range_mut(first_unsent..) {
             (open.floor, open.asked) = (floor, asked.clone());
             if asked.len() == self.local.group.size() {
@@ -216,7 +221,8 @@ impl Replica {
 
     pub(in crate::replica) fn on_reads_timer(&mut self) {
         let (gathering, mut numbers) = (&mut self.reading.gathering, Vec::new());
-        (gathering.is_armed, gathering.awaited) = (false, None);
+        gathering.is_armed = false;
+        gathering.batching.tick();
         for (number, open) in gathering.open.range_mut(..gathering.first_unsent) {
             open.tally.pass(TICK_MS);
             numbers.push(*number);
@@ -281,7 +287,7 @@ impl Replica {
     fn close_tally(&mut self, number: u64) {
         let gathering = &mut self.reading.gathering;
         let Some(Open { read, route, tally, .. }) = gathering.open.remove(&number) else { return };
-        gathering.awaited.take_if(|first| *first <= number);
+        gathering.batching.note_end(number);
         let unproven = tally.unproven();
         if route == Route::Trial || unproven.is_empty() {
             return;

@@ -15,7 +15,7 @@ use smr_app::host::tentative::Call;
 use smr_crypto::Digest;
 use smr_wire::client::TRY_LATER;
 use smr_wire::frames::Accepts;
-use smr_wire::{Outcome, ReplicaId, Slot};
+use smr_wire::{Outcome, ReplicaId, Slot, Timestamp};
 
 use super::tally::Own;
 use super::{Read, Reading, Round, keys_of};
@@ -56,6 +56,7 @@ struct Running {
     is_repeat: bool,
     command: HostCommand,
     slot: Slot,
+    began: Timestamp,
 }
 
 impl Snapshots {
@@ -167,7 +168,8 @@ impl Replica {
                     continue;
                 };
                 let (reads, is_repeat) = (vec![read.clone()], earlier > 0);
-                let running = Running { reads, starter, is_repeat, command: command.clone(), slot };
+                let running =
+                    Running { reads, starter, is_repeat, command: command.clone(), slot, began: clock };
                 self.reading.snapshots.running.insert(key, running);
                 *self.reading.snapshots.started.entry(starter).or_default() += 1;
                 commands.push((key, command));
@@ -184,6 +186,11 @@ impl Replica {
         }
         let earlier = running.reads.extract_if(.., |it| it.asker.contact() == read.asker.contact()).next();
         running.reads.push(read.clone());
+        if let Asker::Contact(asked) = read.asker
+            && asked.contact == self.local.me
+        {
+            self.reading.gathering.note_joined(asked.number, self.clock.since(running.began));
+        }
         if let Some(Read { asker: Asker::Contact(asked), .. }) = earlier {
             self.decline(asked, &[key], &Own::NeedsRepeat);
         }
@@ -193,7 +200,7 @@ impl Replica {
     pub(in crate::replica) fn on_snapshot_read(&mut self, outcomes: Vec<(Key, ReadOutcome)>) {
         for (key, outcome) in outcomes {
             let running = self.reading.snapshots.running.remove(&key);
-            let Some(Running { reads, starter, is_repeat, command, slot }) = running else { continue };
+            let Some(Running { reads, starter, is_repeat, command, slot, .. }) = running else { continue };
             self.reading.snapshots.started.entry(starter).and_modify(|count| *count -= 1);
             if !reads.is_empty() && !is_repeat && matches!(outcome, Err(Abandoned::Hangs | Abandoned::Exits))
             {

@@ -9,12 +9,17 @@ use smr_wire::{Outcome, ReplicaId, RequestNumber, Slot};
 
 use crate::state::sessions::Key;
 
+/// Runs of this length cost more than the pause before a client repeats a command, in ms.
+const LONG_MS: u64 = 20;
+
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
     /// The commands without a proof, in the order of their numbers.
     commands: Vec<Command>,
     /// Whether all replicas are asked. Otherwise just as many as must sign.
     has_asked_all: bool,
+    /// Whether other commands of the request have their proof.
+    has_proven: bool,
     /// Whether a command has hung or ended its process here.
     has_failed: bool,
     /// Time in which own runs were open.
@@ -27,7 +32,14 @@ impl Tally {
     pub(super) fn new(keys: Vec<Key>) -> Tally {
         let command = |key| Command { key, own: Own::Running, votes: Vec::new() };
         let commands = keys.into_iter().map(command).collect();
-        Tally { commands, has_asked_all: false, has_failed: false, ran_ms: 0, waited_ms: 0 }
+        Tally {
+            commands,
+            has_asked_all: false,
+            has_proven: false,
+            has_failed: false,
+            ran_ms: 0,
+            waited_ms: 0,
+        }
     }
 
     pub(super) fn unproven(&self) -> Vec<Key> {
@@ -40,6 +52,11 @@ impl Tally {
 
     pub(super) fn note_all_asked(&mut self) {
         (self.has_asked_all, self.waited_ms) = (true, 0);
+    }
+
+    /// Notes that a command has joined a run of this age. Its peers may have to begin again.
+    pub(super) fn note_joined(&mut self, ran_ms: u64) {
+        self.ran_ms = self.ran_ms.max(ran_ms);
     }
 
     pub(super) fn note_failure(&mut self) {
@@ -66,7 +83,9 @@ impl Tally {
     /// Removes the commands whose own answer has the `needed` signatures.
     pub(super) fn take_proven(&mut self, needed: usize) -> Vec<Proven> {
         let proven = self.commands.extract_if(.., |command| command.equal() >= needed);
-        proven.filter_map(|command| command.into_proven(needed)).collect()
+        let proven = Vec::from_iter(proven.filter_map(|command| command.into_proven(needed)));
+        self.has_proven |= !proven.is_empty();
+        proven
     }
 
     pub(super) fn pass(&mut self, span_ms: u64) {
@@ -97,7 +116,10 @@ impl Tally {
 
     /// Whether the log may get the request. It would also run the commands that have their proof.
     pub(super) fn fits_log(&self) -> bool {
-        !self.has_failed && !self.commands.iter().any(|it| matches!(it.own, Own::Running | Own::NeedsRepeat))
+        let is_wasteful = self.has_proven && self.ran_ms >= LONG_MS;
+        !self.has_failed
+            && !is_wasteful
+            && !self.commands.iter().any(|it| matches!(it.own, Own::Running | Own::NeedsRepeat))
     }
 
     fn is_running(&self) -> bool {
