@@ -15,7 +15,7 @@ use smr_wire::client::{ProofKind, is_error};
 use smr_wire::frames::Accepts;
 use smr_wire::idempotency::Acknowledgement;
 use smr_wire::web::Sealed;
-use smr_wire::{ClientId, Descriptor};
+use smr_wire::{ClientId, Descriptor, Slot};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
@@ -181,7 +181,7 @@ impl Gateway {
 
     /// For the answer to a call with this key.
     pub(crate) fn receipt(&self, key: Key) -> Option<HeaderValue> {
-        let deadline = self.state().keys.copy(key)?.deadline;
+        let deadline = self.state().keys.copy(key)?.deadline_in_log();
         Some(receipt(key, deadline))
     }
 
@@ -255,9 +255,15 @@ impl Gateway {
             (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
-        let is_read = matches!(work, Work::First(place) if place.is_read);
-        let attempt = Attempt { session, outcome, deadline: (!is_read).then_some(terms.limit) };
-        if !is_read {
+        let is_believed = self.config.descriptor.proofs.contains(&ProofKind::Channel);
+        let read_up_to = match work {
+            Work::First(place) if place.is_read && is_believed => Some(Slot(u64::MAX)),
+            // Where machines may lie, any concurrent write can send a read to the log.
+            Work::First(place) if place.is_read => Some(place.seen),
+            _ => None,
+        };
+        let attempt = Attempt { session, outcome, deadline: terms.limit, read_up_to };
+        if read_up_to.is_none() {
             self.send_receipts(&mut state, &command);
         }
         if let Some((key, digest)) = keyed {
@@ -440,10 +446,19 @@ struct Attempt {
     session: usize,
     outcome: watch::Receiver<Option<Ended>>,
     /// For its [`receipt`].
-    deadline: Option<Duration>,
+    deadline: Duration,
+    /// The last slot with which a reply counts as that of a read without a slot. `None` for a write.
+    read_up_to: Option<Slot>,
 }
 
 impl Attempt {
+    /// The deadline, if the log may have the key.
+    fn deadline_in_log(&self) -> Option<Duration> {
+        let ended = self.outcome.borrow();
+        let slot = ended.as_ref().and_then(|ended| Some(ended.outcome.as_ref().ok()?.slot));
+        self.read_up_to.is_none_or(|last| slot > Some(last)).then_some(self.deadline)
+    }
+
     async fn ended(&mut self) -> Ended {
         let ended = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
         ended.unwrap_or(Ended { outcome: Err(Failure::Abandoned), key: None })

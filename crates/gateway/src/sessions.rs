@@ -75,8 +75,8 @@ impl Sessions {
     /// The client of `session`, for a call that `accepts` these keys.
     pub(crate) fn accepting(&self, session: usize, accepts: Accepts) -> Client {
         match accepts {
-            Accepts::ServiceKey => self.client(session).clone(),
             Accepts::ReplyKeys => self.client(session).without_proofs(),
+            _ => self.client(session).clone(),
         }
     }
 

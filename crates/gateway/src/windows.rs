@@ -66,7 +66,7 @@ impl Windows {
     pub(crate) fn take_accepting(&mut self, command: &[u8], accepts: Accepts) -> Option<Place> {
         match accepts {
             Accepts::ReplyKeys => self.take(command),
-            Accepts::ServiceKey => self.place(with_slot(command), Sender::Client),
+            _ => self.place(with_slot(command), Sender::Client),
         }
     }
 
@@ -138,7 +138,7 @@ pub(crate) struct Place {
     position: u64,
     verb: Digest,
     /// The slot of the last reply before the command.
-    seen: Slot,
+    pub(crate) seen: Slot,
 }
 
 /// The session with the lowest gets a command.
