@@ -27,6 +27,7 @@ pub mod event;
 mod exchange;
 mod input;
 mod keyed;
+mod last_proof;
 mod pace;
 mod packing;
 mod pushes;
@@ -109,6 +110,7 @@ pub struct Invocation {
     /// Contacts whose last push was not certified.
     doubted_pushers: BTreeSet<ContactId>,
     climber: Climber,
+    last_proof: Option<last_proof::LastProof>,
     verbs: Verbs,
 }
 
@@ -219,6 +221,7 @@ impl Invocation {
             pushes: Vec::new(),
             doubted_pushers: BTreeSet::new(),
             climber: Climber::default(),
+            last_proof: None,
             verbs: Verbs::default(),
             config,
             service,

@@ -26,6 +26,7 @@ pub struct CosignedReply {
 
 /// Proof of a [`CosignedReply`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
 pub enum CosignedProof {
     /// The reply is in the block of a slot, with [`Reply::leaf`] or [`crate::web::Bound::leaf`].
     Block(Branch),
@@ -34,6 +35,21 @@ pub enum CosignedProof {
 }
 
 impl CosignedProof {
+    /// Whether it proves a read without a slot.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        matches!(self, CosignedProof::Read(_))
+    }
+
+    /// One for each signed root.
+    #[must_use]
+    pub fn branches(&self) -> &[Branch] {
+        match self {
+            CosignedProof::Block(branch) => std::slice::from_ref(branch),
+            CosignedProof::Read(branches) => branches,
+        }
+    }
+
     /// The signatures that prove `leaf` if all of them are valid.
     ///
     /// The caller verifies them by ZIP 215, as [`smr_crypto::Verifier::verify_certificate`] and the contact

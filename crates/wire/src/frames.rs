@@ -28,6 +28,7 @@ const COSIGNED: u8 = 5;
 
 /// The keys that may sign the replies to a request, where the channel is no proof.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
 pub enum Accepts {
     /// Only the service key.
     ServiceKey,
@@ -37,6 +38,7 @@ pub enum Accepts {
 
 /// A frame from a client to a contact.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum ClientFrame {
     /// A message of the earlier protocols. A request in it has [`Accepts::ServiceKey`].
     Basic(ToContact),
@@ -66,6 +68,7 @@ impl ClientFrame {
 
 /// A frame from a contact to a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum ContactFrame {
     /// A message of the earlier protocols.
     Basic(FromContact),

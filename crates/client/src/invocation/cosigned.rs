@@ -13,6 +13,7 @@ use smr_wire::web::Bound;
 use smr_wire::{Reply, ReplyProof};
 
 use super::event::{ContactId, Effect, Report};
+use super::last_proof::LastProof;
 use super::verbs::Route;
 use super::{Asked, Invocation};
 use crate::outcome::Lie;
@@ -47,10 +48,7 @@ impl Invocation {
                 .pushed(contact, &reply.outcome, |client| client.verify_leaf(contact, &reply.proof, leaf));
         }
         let Some(asked) = self.awaited(contact, reply.about) else { return };
-        let route = match reply.proof {
-            CosignedProof::Block(_) => Route::Log,
-            CosignedProof::Read(_) => Route::WithoutSlot,
-        };
+        let route = if reply.proof.is_read() { Route::WithoutSlot } else { Route::Log };
         // It may answer an earlier call with this number, which needed no proof for others.
         if asked.accepts() == Accepts::ServiceKey {
             return self.effects.push(Effect::Report(Report::Surplus(contact)));
@@ -103,8 +101,14 @@ impl Invocation {
 
     fn verify_leaf(&mut self, contact: ContactId, proof: &CosignedProof, leaf: Digest) -> Result<(), Lie> {
         let keys = self.contacts.reply_keys(contact).ok_or(Lie::Unproven)?;
+        if self.last_proof.as_ref().is_some_and(|last| last.covers(proof, leaf, &mut self.climber)) {
+            return Ok(());
+        }
         match proof.claims(keys, leaf, &mut self.climber) {
-            Ok(claims) if self.proofs.verify_claims(&claims) => Ok(()),
+            Ok(claims) if self.proofs.verify_claims(&claims) => {
+                self.last_proof = LastProof::new(proof, leaf, &mut self.climber);
+                Ok(())
+            }
             Err(BadProof::Path) => Err(Lie::Path),
             _ => Err(Lie::Signature),
         }

@@ -3,7 +3,8 @@
 //! 1. While all measured contacts are near, the ranking chooses and dials none. Clients stay spread.
 //! 2. Otherwise the client measures the round trips to all, and uses the nearest one. Equally near contacts
 //!    keep their random order.
-//! 3. A contact that fails rests for some seconds. The client then returns to it.
+//! 3. A contact that fails rests for some seconds. The client then returns to it, over a new channel if the
+//!    old one has stayed silent.
 //! 4. A near contact may answer slowly, so [`trials`] compare the times of verified replies.
 //!
 //! The ranking only chooses the first contact of a request. Repeats go round all [`Contacts`], so a wrong
@@ -24,6 +25,12 @@ const NEAR_MS: u64 = 5;
 
 /// Smaller differences between two times are noise.
 const GAIN_MS_MIN: u64 = 3;
+
+/// Round trips until a channel is up: TCP, TLS and the welcome.
+const HANDSHAKE_ROUND_TRIPS: u64 = 3;
+
+/// Most time that a handshake gets for its distance. A faulty contact can seem as far as it likes.
+const HANDSHAKE_MS_MAX: u64 = 1000;
 
 /// The rest after a failure. It doubles until the contact answers in time.
 const REST_MS: u64 = 1000;
@@ -50,6 +57,8 @@ struct Candidate {
     pace: Pace,
     /// When the latest request that it has answered was sent.
     answered_up_to: Timestamp,
+    /// When the latest request that it has missed was sent.
+    missed: Option<Timestamp>,
     failures: u32,
     rests_until: Timestamp,
     /// Its channel may carry replies or pushes until then.
@@ -104,6 +113,13 @@ impl Ranking {
         }
     }
 
+    /// Notes any timeout of a request. Once it has been at half of the contacts, its command probably waits.
+    pub(super) fn timed_out(&mut self, id: ContactId, sent: Timestamp, sends: u32) {
+        if sends as usize <= self.candidates.len() / 2 {
+            self.with(id, |candidate| candidate.missed = candidate.missed.max(Some(sent)));
+        }
+    }
+
     /// Notes the first timeout of a request. If `id` has answered a later one, the command probably waits.
     pub(super) fn missed(&mut self, clock: Timestamp, id: ContactId, sent: Timestamp, contacts: &Contacts) {
         if self.get(id).is_none_or(|candidate| clock < candidate.rests_until) {
@@ -135,12 +151,19 @@ impl Ranking {
     /// The best connected contact. `None` leaves the choice to [`Contacts`].
     pub(super) fn choose(&self, clock: Timestamp, contacts: &Contacts) -> Option<ContactId> {
         let connected = self.available(clock, contacts).filter(|it| contacts.link(it.id) == Link::Up);
-        self.has_distant().then(|| self.best_of(connected)).flatten()
+        let heard = connected.clone().filter(|candidate| !candidate.is_silent(clock, contacts));
+        self.has_distant().then(|| self.best_of(heard).or_else(|| self.best_of(connected))).flatten()
     }
 
     /// The best contact, connected or not.
     pub(super) fn best(&self, clock: Timestamp, contacts: &Contacts) -> Option<ContactId> {
         self.best_of(self.available(clock, contacts))
+    }
+
+    /// The time that the distance of `id` adds to a handshake, as far as it is known.
+    pub(super) fn handshake_ms(&self, id: ContactId) -> u64 {
+        let round_trip_ms = self.get(id).and_then(|candidate| candidate.round_trip_ms).unwrap_or_default();
+        round_trip_ms.saturating_mul(HANDSHAKE_ROUND_TRIPS).min(HANDSHAKE_MS_MAX)
     }
 
     /// The contacts to dial in the background: the best one, and those without a round trip.
@@ -163,7 +186,11 @@ impl Ranking {
         if !self.dials_at(clock) {
             return Vec::new();
         }
-        let unused = self.available(clock, contacts).filter(|candidate| candidate.needed_until <= clock);
+        // While no contact answers, a silent one may only be waiting for a view change.
+        let answered = self.candidates.iter().map(|candidate| candidate.answered_up_to).max();
+        let is_gone = |it: &Candidate| it.missed < answered && it.is_silent(clock, contacts);
+        let is_unused = |it: &&Candidate| it.needed_until <= clock || is_gone(it);
+        let unused = self.available(clock, contacts).filter(is_unused);
         let is_kept = |id| self.choose(clock, contacts).or_else(|| contacts.connected_one()) == Some(id);
         unused.map(|it| it.id).filter(|id| contacts.link(*id) == Link::Up && !is_kept(*id)).collect()
     }
@@ -178,7 +205,7 @@ impl Ranking {
         (self.suspects_distance || self.has_distant()) && clock < self.active_until
     }
 
-    fn has_distant(&self) -> bool {
+    pub(super) fn has_distant(&self) -> bool {
         self.candidates.iter().any(Candidate::is_distant)
     }
 
@@ -210,6 +237,7 @@ impl Candidate {
             round_trip_ms: None,
             pace: Pace::default(),
             answered_up_to: Timestamp(0),
+            missed: None,
             failures: 0,
             rests_until: Timestamp(0),
             needed_until: Timestamp(0),
@@ -220,6 +248,11 @@ impl Candidate {
 
     fn available_from(&self, contacts: &Contacts) -> Timestamp {
         self.rests_until.max(contacts.free_from(self.id))
+    }
+
+    /// Whether nothing has come since a request that it has missed. Its machine may be gone.
+    fn is_silent(&self, clock: Timestamp, contacts: &Contacts) -> bool {
+        self.missed.is_some_and(|sent| contacts.silent_ms(clock, self.id) >= clock.since(sent))
     }
 
     fn is_distant(&self) -> bool {

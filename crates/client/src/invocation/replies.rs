@@ -36,10 +36,13 @@ impl Invocation {
             return;
         }
         self.contacts.heard(self.clock, contact);
+        let cosigns = self.contacts.cosigns(contact);
         match frame {
             ContactFrame::Basic(message) => self.message(contact, message),
-            ContactFrame::ReplyKeys(certificate) => self.reply_keys(contact, certificate),
-            ContactFrame::Cosigned(reply) => self.cosigned(contact, reply),
+            ContactFrame::ReplyKeys(certificate) if cosigns => self.reply_keys(contact, certificate),
+            ContactFrame::Cosigned(reply) if cosigns => self.cosigned(contact, reply),
+            // The protocol of this channel has no such frame.
+            _ => self.lie(contact, Lie::Unproven),
         }
     }
 

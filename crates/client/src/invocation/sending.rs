@@ -93,8 +93,11 @@ impl Invocation {
             };
             let last = exchange.contact;
             if let (Some(contact), Held::Soon | Held::Yes) = (last, exchange.held) {
-                if exchange.held == Held::Yes && exchange.sends == 1 {
-                    self.ranking.missed(clock, contact, exchange.sent_at, &self.contacts);
+                if exchange.held == Held::Yes {
+                    self.ranking.timed_out(contact, exchange.sent_at, exchange.sends);
+                    if exchange.sends == 1 {
+                        self.ranking.missed(clock, contact, exchange.sent_at, &self.contacts);
+                    }
                 }
                 self.silent(contact);
             }
@@ -137,7 +140,7 @@ impl Invocation {
         if let Some(exchange) = self.exchanges.get_mut(&id) {
             (exchange.contact, exchange.held) = (Some(contact), Held::Soon);
             let timeout_ms = exchange.connect_timeout_ms(&self.config, &mut self.chance);
-            exchange.due = self.clock.plus_ms(timeout_ms);
+            exchange.due = self.clock.plus_ms(timeout_ms + self.ranking.handshake_ms(contact));
         }
     }
 

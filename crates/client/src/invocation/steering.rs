@@ -40,22 +40,26 @@ impl Invocation {
                     self.contacts.prefer(best);
                 }
             }
+        } else if let Some(last) = last.filter(|_| self.ranking.has_distant()) {
+            // The ranking has chosen the first contact. Repeats go round from there, and meet none twice.
+            self.contacts.prefer(last);
+            self.contacts.demote(self.clock, last);
         }
         self.contacts.choose(self.clock, last)
     }
 
-    /// Opens the channels that the ranking wants, and closes those that it has no use for.
+    /// Closes the channels that the ranking has no use for, and opens those that it wants.
     pub(super) fn tend_channels(&mut self) {
-        for contact in self.ranking.wanted(self.clock, &self.contacts) {
-            self.contacts.connecting(contact);
-            self.background_dials.insert(contact);
-            self.effects.push(Effect::Connect(contact));
-        }
         for contact in self.ranking.spare(self.clock, &self.contacts) {
             if self.exchanges.values().all(|exchange| exchange.contact != Some(contact)) {
                 self.contacts.closed(contact);
                 self.effects.push(Effect::Disconnect(contact));
             }
+        }
+        for contact in self.ranking.wanted(self.clock, &self.contacts) {
+            self.contacts.connecting(contact);
+            self.background_dials.insert(contact);
+            self.effects.push(Effect::Connect(contact));
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use smr_wire::cosigned::CosignedProof;
 use smr_wire::frames::ContactFrame;
 use smr_wire::{FromContact, ReplyProof};
 
@@ -22,10 +21,8 @@ impl ProofCounters {
                 ReplyProof::Channel { .. } => &self.channel,
                 ReplyProof::Certified { .. } => &self.service_key,
             },
-            ContactFrame::Cosigned(reply) => match reply.proof {
-                CosignedProof::Block(_) => &self.reply_keys,
-                CosignedProof::Read(_) => &self.read_quorum,
-            },
+            ContactFrame::Cosigned(reply) if reply.proof.is_read() => &self.read_quorum,
+            ContactFrame::Cosigned(_) => &self.reply_keys,
             _ => return,
         };
         counter.fetch_add(1, Relaxed);

@@ -17,8 +17,12 @@ pub(crate) trait Kinds {
 }
 
 /// Lists the variants of an enum. Those after the semicolon have a kind for each one of an inner type.
+/// An enum that is not exhaustive ends with `; _`.
 macro_rules! kinds {
-    ($type:ty $(where $generic:ident)?: $($plain:ident)*; $($name:literal $outer:pat => $inner:ident: $of:ty),*) => {
+    (
+        $type:ty $(where $generic:ident)?: $($plain:ident)*;
+        $($name:literal $outer:pat => $inner:ident: $of:ty),* $(; $other:pat)?
+    ) => {
         impl$(<$generic>)? Kinds for $type {
             fn kinds() -> Vec<String> {
                 let plain: &[&str] = &[$(stringify!($plain)),*];
@@ -31,6 +35,7 @@ macro_rules! kinds {
                 match self {
                     $(Self::$plain { .. } => stringify!($plain).into(),)*
                     $($outer => [$name, &$inner.kind()].concat(),)*
+                    $($other => panic!("a variant of {} is not listed", stringify!($type)),)?
                 }
             }
         }
@@ -61,11 +66,11 @@ kinds! { FromContact: Welcome Addresses;
     "Hint " Self::Hint { hint, .. } => hint: Hint,
     "Reply " Self::Reply(reply) => reply: Reply
 }
-kinds! { ClientFrame: Cosignable; "" Self::Basic(message) => message: ToContact }
-kinds! { CosignedProof: Block Read; }
+kinds! { ClientFrame: Cosignable; "" Self::Basic(message) => message: ToContact; _ }
+kinds! { CosignedProof: Block Read;; _ }
 kinds! { ContactFrame: ReplyKeys;
     "" Self::Basic(message) => message: FromContact,
-    "Cosigned " Self::Cosigned(CosignedReply { proof, .. }) => proof: CosignedProof
+    "Cosigned " Self::Cosigned(CosignedReply { proof, .. }) => proof: CosignedProof; _
 }
 kinds! { SystemCommand:
     Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit

@@ -177,6 +177,20 @@ fn a_client_uses_the_second_nearest_contact_until_the_nearest_is_back() {
 }
 
 #[test]
+fn a_contact_that_vanishes_without_closing_its_channel_gets_one_command() {
+    for mut scene in Scene::all(CONTINENTS) {
+        scene.times_ms(200);
+        let requests = scene.requests[FRANKFURT];
+        scene.states[FRANKFURT] = State::Down;
+        scene.times_ms(200);
+        assert_eq!(scene.requests[FRANKFURT], requests + 1);
+        scene.states[FRANKFURT] = State::Runs;
+        scene.idle(11_000);
+        assert_eq!(scene.slower_than(100, 50), 0);
+    }
+}
+
+#[test]
 fn an_idle_client_dials_nothing_and_then_returns_to_its_contact() {
     for mut scene in Scene::all(CONTINENTS) {
         scene.times_ms(200);
@@ -229,6 +243,17 @@ fn commands_that_wait_do_not_drive_the_others_from_their_contact() {
             scene.step(call(WAITS.into()));
             assert_eq!(scene.slower_than(100, 10), 0);
         }
+    }
+}
+
+#[test]
+fn repeats_reach_all_contacts_while_other_commands_stay_with_the_nearest() {
+    for mut scene in Scene::all(CONTINENTS) {
+        scene.times_ms(10);
+        scene.requests = [0; 3];
+        scene.step(call(WAITS.into()));
+        scene.times_ms(30);
+        assert!(!scene.requests.contains(&0), "{:?}", scene.requests);
     }
 }
 

@@ -591,7 +591,7 @@ impl EventLoop {
             }
             Effect::Reply { connection, reply } => self.reply(connection, reply.into()),
             Effect::Cosigned { connection, reply, certificate } => {
-                if let smr_wire::cosigned::CosignedProof::Read(_) = reply.proof {
+                if reply.proof.is_read() {
                     self.runtime.metrics.counters.reads_at_rest.one();
                 }
                 self.reply(connection, ClientMessage::cosigned(reply, certificate));
