@@ -54,6 +54,8 @@ pub(crate) struct Admitted {
     /// Whether few other requests were in progress. Then the reply time shows the distance between the
     /// replicas.
     is_calm: bool,
+    /// Whether other requests took as much room as 16 small ones.
+    pub(crate) is_in_crowd: bool,
     is_answered: AtomicBool,
 }
 
@@ -87,8 +89,9 @@ impl Admission {
         let room = timeout(TURN, turn).await.ok()?.ok()?;
         let taken_kib = (self.pace().room_kib as usize).saturating_sub(self.room.available_permits());
         let is_calm = taken_kib <= ROOM_LEAST_KIB as usize / 2;
+        let is_in_crowd = taken_kib.saturating_sub(room.num_permits()) >= ROOM_LEAST_KIB as usize / 2;
         let (admission, room, is_answered) = (self.clone(), Some(room), AtomicBool::new(false));
-        Some(Admitted { admission, room, came, is_calm, is_answered })
+        Some(Admitted { admission, room, came, is_calm, is_in_crowd, is_answered })
     }
 
     pub(crate) fn answer_median_us(&self) -> Option<u64> {

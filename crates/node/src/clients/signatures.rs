@@ -3,10 +3,12 @@
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::Duration;
 
 use smr_consensus::{Entry, Group, Refused};
 use smr_crypto::{Claim, Verifier};
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 
 /// Most signatures that are checked together: about a millisecond on one core, for which others wait.
 const TOGETHER_MAX: usize = 32;
@@ -14,7 +16,18 @@ const TOGETHER_MAX: usize = 32;
 /// Most signatures that wait. Further clients wait for room.
 const WAITING_MAX: usize = 1024;
 
-type Asked = (Claim, oneshot::Sender<bool>);
+/// How long the signatures of a crowd wait for further ones. They then also reach the primary together.
+const LINGER: Duration = Duration::from_millis(1);
+
+/// When a signature is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Due {
+    Now,
+    /// After at most [`LINGER`].
+    Soon,
+}
+
+type Asked = (Claim, Due, oneshot::Sender<bool>);
 
 pub(crate) struct Checking(mpsc::Sender<Asked>);
 
@@ -29,6 +42,13 @@ impl Checking {
                 let mut asked = Vec::new();
                 if waiting.recv_many(&mut asked, TOGETHER_MAX).await == 0 {
                     return;
+                }
+                let end = Instant::now() + LINGER;
+                while asked.len() < TOGETHER_MAX
+                    && asked.iter().all(|(_, due, _)| *due == Due::Soon)
+                    && let Ok(Some(next)) = timeout_at(end, waiting.recv()).await
+                {
+                    asked.push(next);
                 }
                 if asked.len() < TOGETHER_MAX {
                     // Tokio runs a woken task before other ready connections, so batches would stay small.
@@ -47,8 +67,8 @@ impl Checking {
     }
 
     /// Checks the form and the signature of an entry.
-    pub(crate) async fn entry(&self, entry: &Entry, voters: &Group) -> Result<(), Refused> {
-        if self.check(entry.claim(voters)?).await { Ok(()) } else { Err(entry.unsigned()) }
+    pub(crate) async fn entry(&self, entry: &Entry, voters: &Group, due: Due) -> Result<(), Refused> {
+        if self.check(entry.claim(voters)?, due).await { Ok(()) } else { Err(entry.unsigned()) }
     }
 
     /// Verifies the signatures of envelopes, so that the event loop finds the valid ones in the cache.
@@ -56,7 +76,7 @@ impl Checking {
         let mut verdicts = Vec::with_capacity(claims.len());
         for claim in claims {
             let (answer, verdict) = oneshot::channel();
-            verdicts.extend(self.0.send((claim, answer)).await.is_ok().then_some(verdict));
+            verdicts.extend(self.0.send((claim, Due::Now, answer)).await.is_ok().then_some(verdict));
         }
         for verdict in verdicts {
             let _ = verdict.await;
@@ -64,23 +84,23 @@ impl Checking {
     }
 
     /// Whether a signature is valid.
-    async fn check(&self, claim: Claim) -> bool {
+    async fn check(&self, claim: Claim, due: Due) -> bool {
         let (answer, verdict) = oneshot::channel();
         // Both fail only if the replica ends.
-        self.0.send((claim, answer)).await.is_ok() && verdict.await.unwrap_or(false)
+        self.0.send((claim, due, answer)).await.is_ok() && verdict.await.unwrap_or(false)
     }
 }
 
 /// Checks all, and looks for a wrong one by halves.
 fn check(verifier: &Verifier, mut asked: Vec<Asked>) {
-    let claims: Vec<Claim> = asked.iter().map(|(claim, _)| *claim).collect();
+    let claims: Vec<Claim> = asked.iter().map(|(claim, ..)| *claim).collect();
     let are_good = verifier.verify_all(&claims);
     if !are_good && asked.len() > 1 {
         let half = asked.split_off(asked.len() / 2);
         check(verifier, asked);
         return check(verifier, half);
     }
-    for (_, answer) in asked {
+    for (.., answer) in asked {
         // The connection may have ended meanwhile.
         let _ = answer.send(are_good);
     }
@@ -102,7 +122,7 @@ mod tests {
             let signer = IdentityKey::from_seed(&[if seed % 10 == 0 { 99 } else { seed }; 32]);
             let claim = Claim { key: key.public(), statement, signature: signer.sign(&statement) };
             let checking = checking.clone();
-            (seed, tokio::spawn(async move { checking.check(claim).await }))
+            (seed, tokio::spawn(async move { checking.check(claim, Due::Soon).await }))
         });
         let mut wrong = Vec::new();
         for (seed, check) in checks.collect::<Vec<_>>() {

@@ -22,6 +22,7 @@ use tracing::debug;
 
 use crate::clients::connections::{Opened, TurnedAway};
 use crate::clients::outgoing::Sending;
+use crate::clients::signatures::Due;
 use crate::clients::socket::{Ended, SocketId};
 use crate::net::channel::Hears;
 use crate::net::fair_share::network;
@@ -301,8 +302,13 @@ async fn take_request(
     if entry.bytes() > bytes_max as usize {
         return say(Hint::TooLarge { bytes_max });
     }
-    let checked =
-        if is_known { entry.check_form(&voters) } else { runtime.checking.entry(&entry, &voters).await };
+    let checked = if is_known {
+        entry.check_form(&voters)
+    } else {
+        // A connection checks one request after the other, so a busy one cannot wait for company.
+        let due = if place.is_in_crowd && !connection.is_waiting() { Due::Soon } else { Due::Now };
+        runtime.checking.entry(&entry, &voters, due).await
+    };
     if let Err(refused) = checked {
         runtime.metrics.counters.clients_refused.one();
         let why = match refused {
