@@ -121,8 +121,7 @@ impl Group {
     }
 
     /// The same if each contact proposes. Its slot waits for the earlier ones, which idle replicas propose
-    /// only once they see it. Busy replicas have proposed them already, so load can make a command quicker.
-    /// The result is the middle of both, since a prediction must not fall with the load.
+    /// only once they see it. Most replicas are idle, because the clients of a place share its nearest one.
     fn in_turn_ms(&self, pace: &Pace) -> Vec<f64> {
         let decided_ms: Vec<Vec<f64>> = (0..self.size()).map(|proposer| self.decided_ms(proposer)).collect();
         let reply = |contact: usize| {
@@ -138,7 +137,7 @@ impl Group {
         let slot_ms = replies_ms[0] + pace.local_ms;
         let turns = count(pace.window_slots) / count(self.size() as u64);
         let wait_ms = pace.busy(slot_ms) * SLOT_WAIT * slot_ms / turns;
-        let time_ms = |own: usize| wait_ms + results_ms[own] + replies_ms[own].midpoint(decided_ms[own][own]);
+        let time_ms = |own: usize| wait_ms + results_ms[own] + replies_ms[own];
         (0..self.size()).map(time_ms).collect()
     }
 
@@ -276,7 +275,7 @@ mod tests {
     fn between_equidistant_replicas_the_median_counts_the_messages_in_a_row() {
         use ProtocolName::{Ebawa, Mencius, Minbft, Paxos, Pbft, Solo};
         for (protocol, delays) in
-            [(Solo, 0.0), (Paxos, 3.0), (Minbft, 4.0), (Pbft, 5.0), (Mencius, 2.5), (Ebawa, 3.0)]
+            [(Solo, 0.0), (Paxos, 3.0), (Minbft, 4.0), (Pbft, 5.0), (Mencius, 3.0), (Ebawa, 4.0)]
         {
             let group = group(protocol, 2, |_, _| 10.0);
             let expected = group.median_ms(&vec![3.0; group.size()], &LONE).expected;

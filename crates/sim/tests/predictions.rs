@@ -285,14 +285,23 @@ impl Service {
         self.world.connect(0, &[contact]);
         self.lone_times_ms(1);
         self.world.connect(0, &all);
+        // A distant client moves to its quickest contact, and learns how long a reply takes there.
+        for _ in 0..4 {
+            self.lone_times_ms(1);
+        }
         let pause_us = self.rng.within(0, SECOND_US);
         self.pass(pause_us);
         self.world.schedule(self.world.now_us(), Fault::Cut(lost));
         self.pass(1);
         let first = self.written();
-        self.write(0);
-        self.await_answers();
-        self.times_ms(first)[0]
+        // With proposers in turn, the first write may come before the turn of a lost one.
+        let view = |world: &World| world.status(world.size() - 1).view;
+        let before = view(&self.world);
+        while view(&self.world) == before {
+            self.write(0);
+            self.await_answers();
+        }
+        self.times_ms(first).iter().sum()
     }
 }
 

@@ -6,7 +6,7 @@
 
 use smr_consensus::Config;
 
-use super::{Group, Proposers, count};
+use super::{Group, NEAR_MS, Proposers, count};
 use crate::Estimate;
 
 /// Round trips to a quorum in a tuned timeout, as in `smr_replica::tuning`.
@@ -50,7 +50,9 @@ impl Group {
         let view_change_ms = |round_trip_ms: f64| (3.0 + f64::from(self.rounds())) * round_trip_ms + WORK_MS;
         // A proposer in turn notices an undecided slot a period sooner.
         let periods = PERIODS - f64::from(self.proposers() == Proposers::InTurn);
-        let expected = periods * tuned_ms(usual_ms) + view_change_ms(usual_ms);
+        // Distant replicas have their primary near the load, so most clients lose their contact with it.
+        let leaving_ms = if usual_ms > NEAR_MS { RETRY_MS + 3.0 * usual_ms } else { 0.0 };
+        let expected = leaving_ms + periods * tuned_ms(usual_ms) + view_change_ms(usual_ms);
         let first_ms = PERIODS * tuned_ms(longest_ms) + view_change_ms(longest_ms);
         let further_ms = self.further_views_ms(timeout_ms, tuned_ms(longest_ms), view_change_ms(longest_ms));
         let low = (PERIODS - 1.0) * timeout_ms;
