@@ -433,6 +433,11 @@ impl Observer {
         self.wanted = self.wanted.max(view.next());
     }
 
+    /// Records that a correct replica would rather have the primary of `view`.
+    pub fn consents(&mut self, view: View) {
+        self.wanted = self.wanted.max(view);
+    }
+
     /// Checks that a correct replica may leave its view.
     ///
     /// # Errors

@@ -47,11 +47,14 @@ fn a_silent_peer_delays_at_most_one_read_and_sends_none_to_the_log() {
 
 #[test]
 fn with_trusted_cores_reads_take_the_log_at_once_until_a_silent_peer_returns() {
-    let mut world = store(Minbft);
+    // A short log would wait for checkpoints to reach the disk.
+    let mut world = service(Minbft, Version::LATEST, |config| config.consensus.log_slots_max = 256);
     world.schedule(world.now_us(), Fault::Pause(2, 3 * SECOND_US));
     assert_eq!(ordered_and_slow(&mut world, 40_000), (50, 1));
     pass(&mut world, 3 * SECOND_US);
-    assert_eq!(ordered_and_slow(&mut world, 40_000), (1, 0));
+    // The first reads are trials.
+    assert!(matches!(ordered_and_slow(&mut world, 40_000), (1..=5, 0)));
+    assert_eq!(ordered_and_slow(&mut world, 40_000), (0, 0));
 }
 
 #[test]

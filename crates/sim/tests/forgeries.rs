@@ -5,6 +5,7 @@ mod reads;
 mod replies;
 
 use smr_consensus::ProtocolName;
+use smr_replica::Scheduling;
 use smr_sim::Misdeed;
 use smr_sim::check::linear::check_kv;
 use smr_sim::event::Letter;
@@ -32,7 +33,9 @@ fn setting(protocol: ProtocolName, faulty: usize, misdeed: Misdeed) -> Setting {
 /// A service in which time hardly passes, and messages wait for [`deliver`]. Both clients have the liar as
 /// their contact, and `k` has the value `old`.
 fn staged(protocol: ProtocolName) -> World {
-    let mut world = World::directed(setting(protocol, LIAR, Misdeed::FollowScript), 1);
+    let setting = setting(protocol, LIAR, Misdeed::FollowScript);
+    let scheduling = Scheduling::sequential();
+    let mut world = World::directed(Setting { execution_us_max: 0, scheduling, ..setting }, 1);
     world.start();
     while !has_all_keys(&world, 0..world.size()) {
         assert!(world.now_us() < 10 * SECOND_US, "{protocol}: the reply keys are not certified");

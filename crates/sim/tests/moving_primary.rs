@@ -50,7 +50,7 @@ fn write(world: &mut World, region: usize, seconds: u64) -> Vec<u64> {
     let mut times_ms = Vec::new();
     while world.now_us() < until_us {
         let asked_us = world.now_us();
-        world.ask(client, Ask::of_store("put k v").expect("a write"));
+        world.ask(client, Ask::of_store(&format!("put k {asked_us}")).expect("a write"));
         while world.clients().history().last().is_some_and(|record| record.answer.is_none()) {
             assert!(world.now_us() < asked_us + 20 * SECOND_US, "a write has no answer");
             pass(world, 1000);

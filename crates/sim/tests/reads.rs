@@ -87,6 +87,7 @@ fn a_read_takes_a_slot_if_the_service_key_signs_it_or_a_replica_may_not_know_the
     }
     let certified = |config: &mut Config| config.certified_replies = 1;
     assert_eq!(take_slots(&mut service(Paxos, Version::LATEST, certified)), [true; 3]);
+    assert_eq!(take_slots(&mut service(Pbft, Version::LATEST, certified)), [false; 3]);
     assert_eq!(take_slots(&mut service(Paxos, Version::V0_1_0, |_| ())), [true; 3]);
 }
 

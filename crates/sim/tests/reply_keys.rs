@@ -76,8 +76,10 @@ fn a_replacement_and_another_protocol_each_change_all_keys() {
 
 #[test]
 fn reply_keys_begin_with_an_upgrade_and_return_after_a_restart_and_a_restore() {
-    let mut world =
-        World::new(Setting { version: Version::V0_3_0, durable: true, ..setting(Pbft) }, 1, Trace::off());
+    // A simulated backup waits for an ordinary checkpoint.
+    let config = Setting::calm(Pbft).config;
+    let setting = Setting { version: Version::V0_3_0, durable: true, config, ..setting(Pbft) };
+    let mut world = World::new(setting, 1, Trace::off());
     world.connect(CURRENT, &[CONTACT]);
     assert_eq!(write(&mut world, CURRENT, 2).cosigned, 0);
     let is_new = |message: &PeerMessage| {
@@ -207,7 +209,7 @@ fn answered_request(world: &mut World) -> Entry {
         Said::ToContact(ClientFrame::Cosignable(request)) => Some(request.clone()),
         _ => None,
     });
-    Entry::new(EntryBody::Client(last.unwrap()))
+    Entry::new(EntryBody::Client(last.expect("the client has sent a request")))
 }
 
 /// How a contact gets a proof, the cheapest way first.
@@ -232,5 +234,7 @@ fn repeat(world: &World, contact: &mut Replica, periods: usize, entry: &Entry, a
         Effect::Broadcast(Message::Peer(PeerMessage::ShareQuery { .. })) => Some(Way::Shares),
         _ => None,
     });
-    ways.chain(contact.engine().waiting().contains(entry).then_some(Way::Log)).max().unwrap()
+    ways.chain(contact.engine().waiting().contains(entry).then_some(Way::Log))
+        .max()
+        .expect("the contact tries a way")
 }

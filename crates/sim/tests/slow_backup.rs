@@ -13,6 +13,8 @@ use smr_sim::world::{Setting, World};
 
 const SECOND_US: u64 = 1_000_000;
 
+const DELAY_US: u64 = 350;
+
 const A_TENTH: Slowness = Slowness::Pauses { pause_ms: 90, period_ms: 100 };
 
 #[test]
@@ -67,6 +69,7 @@ fn keep_their_rate(cases: &[Case], kinds: &[Slowness]) {
         let calm = writes_in(&mut case.service(client, None), SECOND_US);
         for slowness in kinds {
             let slow = writes_in(&mut case.slowed(client, *slowness), SECOND_US);
+            let calm = case.possible_writes(client, calm);
             let line = format!(
                 "{case:?}, {client:?}, {slowness:?}: {slow} of {calm} writes, {} %",
                 100 * slow / calm
@@ -103,12 +106,22 @@ impl Case {
         self.slow.len().try_into().expect("few")
     }
 
+    /// The writes a second that the quick replicas alone allow. Under `minbft`, backups decide one message
+    /// delay before the primary. So a backup gets the reply signature of the primary that much later than
+    /// the one of the other backup.
+    fn possible_writes(&self, client: Kind, calm: u32) -> u32 {
+        if self.protocol != Minbft || self.contact == 0 || client == Kind::Released {
+            return calm;
+        }
+        u32::try_from(SECOND_US / (SECOND_US / u64::from(calm) + DELAY_US)).expect("fewer than before")
+    }
+
     fn service(&self, client: Kind, regions: Option<Regions>) -> World {
         let setting = Setting {
             faults: self.faults(),
             regions,
             // With random delays, a quorum that has no replica to spare is slower by itself.
-            weather: Weather { delay_us_min: 350, delay_us_max: 350, ..Weather::calm() },
+            weather: Weather { delay_us_min: DELAY_US, delay_us_max: DELAY_US, ..Weather::calm() },
             config: Config::default(),
             client_config: smr_client::Config::default(),
             scheduling: Scheduling::sequential(),

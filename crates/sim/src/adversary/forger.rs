@@ -220,7 +220,7 @@ fn changed(request: &Request, change: fn(&mut Command)) -> Request {
     match &mut request.call {
         Call::Commands { commands, .. } => commands.iter_mut().for_each(change),
         Call::TimedCommands { commands, .. } => {
-            commands.iter_mut().for_each(|timed| change(&mut timed.command))
+            commands.iter_mut().for_each(|timed| change(&mut timed.command));
         }
         Call::Open { .. } | Call::Close { .. } => {}
     }

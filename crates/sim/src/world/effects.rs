@@ -6,7 +6,8 @@ use smr_app::state::Taken;
 use smr_app::{CommandOutcome, HostEvent, SlotWork};
 use smr_consensus::protocol::EngineObservation;
 use smr_consensus::quorum::{Ballot, Phase};
-use smr_consensus::{Entry, EntryBody, Message as Ordering, pbft};
+use smr_consensus::sync::SyncMessage;
+use smr_consensus::{Entry, EntryBody, Message as Ordering, lanes, pbft};
 use smr_replica::ConnectionId;
 use smr_replica::config::{COMMAND_MS, ENDLESS_MS};
 use smr_replica::effect::{Observation, WhichHost};
@@ -183,7 +184,7 @@ impl World {
                 self.plan(due_us, SimEvent::Chunk { machine, slot, turn, system, application });
             }
             Effect::Reply { connection, reply } => {
-                self.send_reply(machine, connection, AnyReply::Basic(reply))
+                self.send_reply(machine, connection, AnyReply::Basic(reply));
             }
             Effect::Cosigned { connection, reply, certificate } => {
                 self.send_reply(
@@ -339,6 +340,17 @@ impl World {
         }
     }
 
+    fn watch_consents(&mut self, machine: usize, message: &Message) {
+        if let Message::Consensus(
+            Ordering::Pbft(pbft::Message::SyncMessage(SyncMessage::Consents(consents)))
+            | Ordering::Lanes(lanes::Message::SyncMessage(SyncMessage::Consents(consents))),
+        ) = message
+            && consents.signatures.iter().any(|(signer, _)| *signer == self.machines[machine].local.me)
+        {
+            self.observer.consents(consents.view);
+        }
+    }
+
     /// Checks that a correct replica votes once in each phase, view and slot, and in no view it has left.
     fn watch_votes(&mut self, machine: usize, message: &Message) {
         let Message::Consensus(Ordering::Pbft(message)) = message else { return };
@@ -366,6 +378,7 @@ impl World {
         let really = match &mut sender.adversary {
             Some(adversary) => adversary.alter(receiver, message, clock, sender.core.as_mut()),
             None => {
+                self.watch_consents(from, &message);
                 self.watch_votes(from, &message);
                 vec![message]
             }
@@ -519,7 +532,10 @@ impl World {
         if self.machines[machine].host.due().is_some_and(|due| due <= clock) {
             self.step(machine, Event::TimersDue);
         }
-        if self.machines[machine].host.scheduler().is_starving() {
+        // The host runs ahead of the simulated time, so it may starve in a slot after a long command.
+        let computes =
+            self.machines[machine].busy_until_us > self.now_us + 1000 * self.setting.config.repeat_ms;
+        if self.machines[machine].host.scheduler().is_starving() && !computes {
             self.step(machine, Event::Starving);
         }
         self.look_after_host(machine);

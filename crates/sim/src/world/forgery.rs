@@ -36,7 +36,7 @@ impl World {
         for forged in self.forger(from).map(Forger::take_forged).unwrap_or_default() {
             match forged {
                 Forged::Reply { client, reply } => {
-                    self.dispatch(&Letter::Reply { client, contact: from, reply })
+                    self.dispatch(&Letter::Reply { client, contact: from, reply });
                 }
                 // Members that have left are asked too.
                 Forged::Batch(batch) => {

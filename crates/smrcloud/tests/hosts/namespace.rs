@@ -45,8 +45,10 @@ impl Namespace {
         let (holder, own) = (self.pid().to_string(), network(&self.pid().to_string()));
         for process in fs::read_dir("/proc").expect("processes").flatten() {
             let pid = process.file_name().to_string_lossy().into_owned();
-            if pid != holder && own.is_some() && network(&pid) == own {
-                let pid = pid.parse().ok().and_then(Pid::from_raw).expect("a process id");
+            if pid != holder && own.is_some() && network(&pid) == own
+                // A thread of the test may have entered the namespace.
+                && let Some(pid) = pid.parse().ok().and_then(Pid::from_raw).filter(|pid| *pid != rustix::process::getpid())
+            {
                 // It may have ended with another one.
                 let _ = kill_process(pid, Signal::KILL);
             }
