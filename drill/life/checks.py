@@ -101,8 +101,10 @@ def _reads_take_no_slots(service: Service) -> None:
         service.command.log(f"# {_COUNTED_READS} reads took {slots} slots")
         return None if slots < _COUNTED_READS else f"{_COUNTED_READS} reads take {slots} slots"
 
-    with service.clients.without_writes():
-        service.clients.wait(problem)
+    # After a change from Byzantine to crash faults, replies stay signed, and reads need the log for that.
+    if service.model.is_byzantine or "channel" in service.command.run("descriptor", NAME)["proofs"]:
+        with service.clients.without_writes():
+            service.clients.wait(problem)
 
 
 def _service_key_signs(service: Service) -> None:
