@@ -181,6 +181,8 @@ impl Case {
     fn check_failovers(&self, seeds: u64) {
         let timeout_ms = ms(1000 * Config::default().consensus.patience_ms);
         let Estimate { low, expected, high } = self.group().failover_ms(timeout_ms);
+        let keeps_contact = self.geography.clients == FAR_CLIENTS.clients;
+        let expected = expected - if keeps_contact { self.group().leaving_ms() } else { 0.0 };
         let wait_ms = |contact, lost: u16, seed| {
             Service::start(self.setting(), seed).failover_ms(contact, (0..lost.into()).collect())
         };

@@ -42,17 +42,13 @@ impl Group {
     /// are from each other.
     #[must_use]
     pub fn failover_ms(&self, timeout_ms: f64) -> Estimate {
-        let slowest_ms =
-            |lost| (0..self.size()).map(|replica| self.to_quorum_ms(replica, lost)).fold(0.0, f64::max);
         let tuned_ms = |round_trip_ms: f64| timeout_ms.max(TIMEOUT_ROUND_TRIPS * round_trip_ms);
-        let (usual_ms, longest_ms) = (slowest_ms(0), slowest_ms(self.faults.into()));
+        let (usual_ms, longest_ms) = (self.slowest_ms(0), self.slowest_ms(self.faults.into()));
         // Votes, view change, new view, and the command's own way.
         let view_change_ms = |round_trip_ms: f64| (3.0 + f64::from(self.rounds())) * round_trip_ms + WORK_MS;
         // A proposer in turn notices an undecided slot a period sooner.
         let periods = PERIODS - f64::from(self.proposers() == Proposers::InTurn);
-        // Distant replicas have their primary near the load, so most clients lose their contact with it.
-        let leaving_ms = if usual_ms > NEAR_MS { RETRY_MS + 3.0 * usual_ms } else { 0.0 };
-        let expected = leaving_ms + periods * tuned_ms(usual_ms) + view_change_ms(usual_ms);
+        let expected = self.leaving_ms() + periods * tuned_ms(usual_ms) + view_change_ms(usual_ms);
         let first_ms = PERIODS * tuned_ms(longest_ms) + view_change_ms(longest_ms);
         let further_ms = self.further_views_ms(timeout_ms, tuned_ms(longest_ms), view_change_ms(longest_ms));
         let low = (PERIODS - 1.0) * timeout_ms;
@@ -61,6 +57,19 @@ impl Group {
             expected,
             high: self.finding_a_contact_ms(longest_ms) + first_ms + further_ms + SLACK_MS,
         }
+    }
+
+    /// The part of the expected failover in which a client leaves the primary for another contact. Distant
+    /// replicas have their primary near the load, so most clients need it.
+    #[must_use]
+    pub fn leaving_ms(&self) -> f64 {
+        let round_trip_ms = self.slowest_ms(0);
+        if round_trip_ms > NEAR_MS { RETRY_MS + 3.0 * round_trip_ms } else { 0.0 }
+    }
+
+    /// The longest round trip of a replica to a quorum.
+    fn slowest_ms(&self, lost: usize) -> f64 {
+        (0..self.size()).map(|replica| self.to_quorum_ms(replica, lost)).fold(0.0, f64::max)
     }
 
     /// The views that fail because f-1 further replicas are lost.
