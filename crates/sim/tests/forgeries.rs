@@ -122,8 +122,8 @@ struct Rounds {
 /// The victim writes a value to a running service and reads it, round after round.
 fn write_and_read(world: &mut World) -> Rounds {
     let (mut ordered_reads, mut times_us) = (0, Vec::new());
-    for round in 0..30 {
-        let began_us = world.now_us();
+    for _ in 0..30 {
+        let (round, began_us) = (world.clients().history().len(), world.now_us());
         let [written, read] = [&format!("put k {round}"), "get k"].map(|command| {
             ask(world, VICTIM, command);
             run_until(world, |world| world.clients().are_done());

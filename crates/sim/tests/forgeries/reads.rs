@@ -111,7 +111,10 @@ fn a_write_that_is_passed_off_as_a_read_is_neither_signed_nor_executed() {
 fn wrong_leaves_of_a_peer_send_no_read_to_the_log() {
     let mut world = running(setting(Pbft, LIAR, Misdeed::ForgeReads));
     world.connect(VICTIM, &[1]);
-    assert_eq!(write_and_read(&mut world).ordered_reads, 0);
+    // The contact avoids the liar, and asks it again only once in a period.
+    for _ in 0..20 {
+        assert_eq!(write_and_read(&mut world).ordered_reads, 0);
+    }
 }
 
 #[test]
