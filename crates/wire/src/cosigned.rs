@@ -63,12 +63,10 @@ impl CosignedProof {
         leaf: Digest,
         climber: &mut merkle::Climber,
     ) -> Result<Vec<Claim>, BadProof> {
-        let (branches, threshold) = match self {
-            CosignedProof::Block(branch) => (std::slice::from_ref(branch), keys.write_threshold),
-            CosignedProof::Read(branches) => (&branches[..], keys.read_threshold),
-        };
+        let threshold = if self.is_read() { keys.read_threshold } else { keys.write_threshold };
         let (mut claims, mut signers) = (Vec::new(), BTreeSet::new());
-        for Branch { slot, path, signatures } in branches.iter().filter(|it| !it.signatures.is_empty()) {
+        for Branch { slot, path, signatures } in self.branches().iter().filter(|it| !it.signatures.is_empty())
+        {
             let root = climber.root_from(path, leaf).ok_or(BadProof::Path)?;
             let statement = match self {
                 CosignedProof::Block(_) => {
