@@ -790,6 +790,8 @@ impl Replica {
             }
             Timer::Transfer => self.on_transfer_timer(),
             Timer::Reads => self.on_reads_timer(),
+            // The end of the step sends the batch.
+            Timer::ReadBatch => {}
             Timer::AtHand => self.continue_fetching(),
             Timer::Shares => self.on_shares_timer(),
         }

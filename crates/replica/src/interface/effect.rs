@@ -488,6 +488,8 @@ pub enum Timer {
     Shares,
     /// A tick of the reads that wait for signatures.
     Reads,
+    /// The next batch of reads has waited long enough for further clients.
+    ReadBatch,
 }
 
 /// Events for operators and tests.

@@ -21,6 +21,15 @@ pub(super) struct Batching {
     open: Option<Open>,
 }
 
+/// When the next batch leaves.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Due {
+    Now,
+    /// A wait of at most so many ms begins, and needs a timer.
+    Within(u64),
+    Later,
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Open {
     first_request: u64,
@@ -33,20 +42,23 @@ impl Batching {
         self.arrived += commands;
     }
 
-    /// Returns whether a batch from `first_request` on leaves now. `is_quick` says whether a batch takes
+    /// Decides when the batch from `first_request` on leaves. `is_quick` says whether a batch takes
     /// little more time than its signatures.
-    pub(super) fn sends(&mut self, clock: Timestamp, first_request: u64, is_quick: bool) -> bool {
+    pub(super) fn step(&mut self, clock: Timestamp, first_request: u64, is_quick: bool) -> Due {
         let (arrived, is_settled, unsent) = (self.arrived, self.open.is_none(), self.arrived - self.sent);
         let decided = self.batches.minus(u64::from(!is_settled));
         let seen = Seen { clock, decided, is_settled, arrived, may_wait: is_quick && unsent > 0 };
-        let waits = matches!(self.clients.wait(seen, WAIT_MS_MAX), Wait::Begins(_) | Wait::Lasts);
-        let sends = unsent > 0 && is_settled && !waits;
-        if sends {
+        let due = match self.clients.wait(seen, WAIT_MS_MAX) {
+            Wait::Begins(wait_ms) => Due::Within(wait_ms),
+            Wait::No | Wait::Ends if unsent > 0 && is_settled => Due::Now,
+            Wait::No | Wait::Ends | Wait::Lasts => Due::Later,
+        };
+        if due == Due::Now {
             (self.batches, self.sent) = (self.batches.next(), arrived);
             self.open = Some(Open { first_request, ticks: if is_quick { 3 } else { 1 } });
             self.clients.proposed(self.batches, clock, unsent);
         }
-        sends
+        due
     }
 
     pub(super) fn note_end(&mut self, request: u64) {
@@ -66,29 +78,31 @@ mod tests {
     fn half_back() -> Batching {
         let mut batching = Batching::default();
         batching.note_arrival(2);
-        assert!(batching.sends(Timestamp(0), 0, true));
+        assert_eq!(batching.step(Timestamp(0), 0, true), Due::Now);
         batching.note_end(0);
-        assert!(!batching.sends(Timestamp(2), 2, true));
+        assert_eq!(batching.step(Timestamp(2), 2, true), Due::Later);
         batching.note_arrival(1);
         batching
     }
 
     #[test]
     fn only_quick_reads_wait_for_the_answered_clients_and_not_for_long() {
-        assert!(half_back().sends(Timestamp(3), 2, false) && half_back().sends(Timestamp(6), 2, true));
+        assert_eq!(half_back().step(Timestamp(3), 2, false), Due::Now);
+        assert_eq!(half_back().step(Timestamp(6), 2, true), Due::Now);
         let mut batching = half_back();
-        assert!(!batching.sends(Timestamp(3), 2, true));
+        assert_eq!(batching.step(Timestamp(3), 2, true), Due::Within(3));
+        assert_eq!(batching.step(Timestamp(3), 2, true), Due::Later);
         batching.note_arrival(1);
-        assert!(batching.sends(Timestamp(3), 2, true));
+        assert_eq!(batching.step(Timestamp(3), 2, true), Due::Now);
     }
 
     #[test]
     fn a_slow_batch_holds_up_the_next_for_one_tick() {
         let mut batching = half_back();
-        assert!(batching.sends(Timestamp(3), 2, false));
+        assert_eq!(batching.step(Timestamp(3), 2, false), Due::Now);
         batching.note_arrival(1);
-        assert!(!batching.sends(Timestamp(4), 3, false));
+        assert_eq!(batching.step(Timestamp(4), 3, false), Due::Later);
         batching.tick();
-        assert!(batching.sends(Timestamp(5), 3, false));
+        assert_eq!(batching.step(Timestamp(5), 3, false), Due::Now);
     }
 }

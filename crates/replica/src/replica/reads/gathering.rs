@@ -17,7 +17,7 @@ use smr_wire::frames::Accepts;
 use smr_wire::reply_keys::ReplyKeyCertificate;
 use smr_wire::{Epoch, ReplicaId, Slot};
 
-use super::batching::Batching;
+use super::batching::{Batching, Due};
 use super::routing::{Route, Routing};
 use super::tally::{Limits, Next, Own, Proven, Tally, Vote};
 use super::{Read, keys_of, request_of};
@@ -122,7 +122,11 @@ impl Replica {
             self.arm(Timer::Reads, TICK_MS);
         }
         let is_quick = first_unsent < next_number && self.reading.is_builtin && !self.is_distant();
-        if !self.reading.gathering.batching.sends(self.clock, first_unsent, is_quick) {
+        let due = self.reading.gathering.batching.step(self.clock, first_unsent, is_quick);
+        if let Due::Within(wait_ms) = due {
+            self.arm(Timer::ReadBatch, wait_ms);
+        }
+        if due != Due::Now {
             return false;
         }
         let mut floor = self.read_index().unwrap_or(self.system.slot);
