@@ -296,7 +296,13 @@ mod tests {
 
     fn differs(slot: u64) -> SystemCommand {
         let observed = Some(Observed { mistake: Mistake::Changes, suspects: Vec::new() });
-        SystemCommand::Doubt(Doubt { slot: Slot(slot), observed, disputed: Vec::new(), has_waited: true })
+        SystemCommand::Doubt(Doubt {
+            slot: Slot(slot),
+            observed,
+            is_fallback: false,
+            disputed: Vec::new(),
+            has_waited: true,
+        })
     }
 
     fn command(replica: &Replica) -> Work {

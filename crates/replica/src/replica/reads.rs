@@ -11,6 +11,7 @@
 //! atomic application need not be at rest, and its reads wait in most of these cases; see [`snapshots`].
 
 mod batching;
+mod fallbacks;
 mod gathering;
 mod queries;
 mod repeats;
@@ -25,6 +26,7 @@ use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::frames::Accepts;
 use smr_wire::{ConfigurationNumber, Hint, Outcome, Reply, ReplyProof, Request, Slot};
 
+use self::fallbacks::Answered;
 use self::gathering::Gathering;
 use self::queries::Queries;
 use self::repeats::Repeats;
@@ -51,6 +53,7 @@ pub(super) struct Reading {
     gathering: Gathering,
     signing: Signing,
     repeats: Repeats,
+    answered: Answered,
     snapshots: Snapshots,
     /// See [`Replica::set_builtin`].
     is_builtin: bool,
@@ -185,8 +188,8 @@ impl Replica {
             && self.has_only_new_keys(*client, call)
     }
 
-    /// Where machines may lie, a faulty replica can send any read to the log, which allows less time than a
-    /// snapshot. So the quarantine that follows keeps the read only out of the log, unless it ends processes.
+    /// Where machines may lie, a faulty contact can order a read that no snapshot has run, and the log allows
+    /// less time. So the quarantine that follows keeps a read only out of the log, unless it ends processes.
     fn is_read_paused(&self, read: &HostCommand, source: ReadSource) -> bool {
         let (confirmation, command) = (&self.system.confirmation, read.split().1);
         confirmation.quarantines.refusal(read.caller, command, self.system.time).is_some()

@@ -83,7 +83,7 @@ impl Adversary {
         let disputed = suspects.iter().map(|suspect| suspect.root.place.clone()).collect();
         let mistake = *self.rng.pick(&[Mistake::Hang, Mistake::Exit, Mistake::Changes, Mistake::Reply]);
         let observed = self.rng.chance(800).then_some(Observed { mistake, suspects });
-        Doubt { slot, observed, disputed, has_waited: true }
+        Doubt { slot, observed, is_fallback: true, disputed, has_waited: true }
     }
 
     /// Confirms a true or an invented result of any slot, with true votes or copies of its

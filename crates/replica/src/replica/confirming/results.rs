@@ -221,7 +221,13 @@ impl Replica {
             (&self.confirming.exchange, &self.local.group);
         let pending = self.confirming.pending.get(&slot).filter(|_| confirm.is_none())?;
         if self.is_silent() || self.confirming.outvoted.is_some() {
-            return Some(Doubt { slot, observed: None, disputed: Vec::new(), has_waited: true });
+            return Some(Doubt {
+                slot,
+                observed: None,
+                is_fallback: false,
+                disputed: Vec::new(),
+                has_waited: true,
+            });
         }
         let scaled = |timeout_ms| self.system.confirmation.scaled(timeout_ms);
         let mut disputed = Vec::new();
@@ -250,7 +256,9 @@ impl Replica {
                 observed
             }
         };
-        Some(Doubt { slot, observed, disputed, has_waited: waits.doubts_ms >= scaled(DISPUTED_MS) })
+        let is_fallback = observed.as_ref().is_some_and(|observed| self.is_fallback(observed));
+        let has_waited = waits.doubts_ms >= scaled(DISPUTED_MS);
+        Some(Doubt { slot, observed, is_fallback, disputed, has_waited })
     }
 
     pub(super) fn tick_slot_results(&mut self) {

@@ -207,6 +207,9 @@ impl Replica {
                 let clock = self.clock;
                 self.read_quarantines().strike(&Call::of(command.caller, command.split().1), clock);
             }
+            if starter.is_some() && outcome.is_ok() {
+                self.reading.answered.note(&Call::of(command.caller, command.split().1), self.clock);
+            }
             for (outcome, read) in std::iter::repeat_n(outcome, reads.len()).zip(reads) {
                 self.end_read(read, key, slot, outcome);
             }

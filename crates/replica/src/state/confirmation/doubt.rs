@@ -20,6 +20,8 @@ pub const SUSPECTS_MAX: usize = 64;
 pub struct Doubt {
     pub slot: Slot,
     pub observed: Option<Observed>,
+    /// Whether all its suspects are reads that the author has answered from a snapshot before.
+    pub is_fallback: bool,
     /// Without an observation: the waiting commands whose results a single peer disputes.
     pub disputed: Vec<Place>,
     /// Whether the author no longer waits for further observations.
@@ -64,8 +66,8 @@ pub(super) enum Finding {
         common: Observed,
         /// Whether n-f replicas have no other suspect than the first.
         is_sole: bool,
-        /// Whether enough replicas have observed it for a quarantine.
-        is_certain: bool,
+        /// Whether it counts toward a quarantine.
+        is_strike: bool,
     },
 }
 
@@ -87,7 +89,7 @@ impl Doubts {
         let known = self.0.entry(author).or_insert_with(|| doubt.clone());
         known.has_waited |= doubt.has_waited;
         if doubt.knowledge() > known.knowledge() {
-            known.observed = doubt.observed;
+            (known.observed, known.is_fallback) = (doubt.observed, doubt.is_fallback);
         }
         if known.disputed.is_empty() {
             known.disputed = doubt.disputed;
@@ -138,7 +140,10 @@ impl Doubts {
             mistake: mistakes.first().copied().unwrap_or(Mistake::Changes),
             suspects: roots.into_iter().map(|root| suspect(root, &all, group)).collect(),
         };
-        Some(Finding::Mistake { common, is_sole, is_certain })
+        // A faulty signer can make any read fall back to the log, but cannot make it end a process.
+        let fallbacks = self.0.values().filter(|doubt| doubt.is_fallback).count();
+        let is_exempt = fallbacks >= group.believed() && common.mistake != Mistake::Exit;
+        Some(Finding::Mistake { common, is_sole, is_strike: is_certain && !is_exempt })
     }
 }
 

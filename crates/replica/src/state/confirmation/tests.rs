@@ -67,7 +67,13 @@ impl Log {
             }
         };
         let observed = Observed { mistake: Mistake::Hang, suspects: positions.iter().map(suspect).collect() };
-        Doubt { slot: *slot, observed: Some(observed), disputed: Vec::new(), has_waited: false }
+        Doubt {
+            slot: *slot,
+            observed: Some(observed),
+            is_fallback: false,
+            disputed: Vec::new(),
+            has_waited: false,
+        }
     }
 
     fn timed_out(&self) -> Doubt {
@@ -250,6 +256,30 @@ fn one_caller_cannot_renew_a_quarantine_for_all() {
     log.now = log.now.plus_ms(60_000);
     ["spin 3 m", "spin 4 m"].into_iter().for_each(|culprit| log.fails(culprit));
     assert!(log.is_paused("spin 9 m") && !log.is_paused("spin 9 c"));
+}
+
+#[test]
+fn a_read_that_has_fallen_back_counts_toward_no_quarantine() {
+    use Mistake::{Exit, Hang, Reply};
+    for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
+        let is_paused = |mistake: Mistake, witnesses: u16| {
+            let mut log = Log::new(protocol);
+            for _ in 0..2 {
+                assert_eq!([log.admit(&["scan a"]), log.admit(&[])].concat(), ["scan a"]);
+                let mut doubt = log.suspecting(&[0]);
+                doubt.observed.as_mut().unwrap().mistake = mistake;
+                for author in 0..3 {
+                    doubt.is_fallback = author < witnesses;
+                    assert_eq!(log.aborts(&[author], &doubt), author == 2);
+                }
+            }
+            assert_eq!(log.state.faults().count(), 2);
+            log.is_paused("scan a")
+        };
+        assert!(!is_paused(Hang, 2) && !is_paused(Reply, 2));
+        assert!(is_paused(Hang, 1), "one replica may lie");
+        assert!(is_paused(Exit, 3), "each call would restart the program");
+    }
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl Confirmation {
         let open = self.open.front_mut().expect("doubts count only for an open slot");
         let woken = self.doubts.woken(open.slot);
         self.unjudged_ms = 0;
-        let Finding::Mistake { common, is_sole, is_certain } = finding else {
+        let Finding::Mistake { common, is_sole, is_strike } = finding else {
             // A further attempt would get no more time than this one.
             let is_last = finding == Finding::Nothing && self.failures == FAILURES_MAX;
             self.failures = FAILURES_MAX.min(self.failures + u8::from(finding == Finding::Nothing));
@@ -68,8 +68,8 @@ impl Confirmation {
         let culprit = open.blame(common, is_sole);
         let called = culprit.as_ref().and_then(|(call, _)| call.clone());
         match &called {
-            Some(call) if is_certain => self.quarantines.strike(call, now),
-            None if is_certain && culprit.is_none() => self.quarantines.relapse(&calls, now),
+            Some(call) if is_strike => self.quarantines.strike(call, now),
+            None if is_strike && culprit.is_none() => self.quarantines.relapse(&calls, now),
             _ => {}
         }
         if matches!(mistake, Mistake::Hang | Mistake::Exit) {
