@@ -41,7 +41,7 @@ pub use self::streams::{StreamFailure, Subscription};
 pub use self::worker::Worker;
 use crate::config::{BadConfig, Config};
 use crate::invocation::{Invocation, Report};
-use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Unknown};
+use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Route, Unknown};
 use crate::proof::{ProofCheck, ServiceProofs};
 
 /// Largest number of calls in the mailbox. Further callers wait, and their deadline starts later.
@@ -51,6 +51,8 @@ const MAIL_MAX: usize = 1024;
 const PROOFS_REMEMBERED: usize = 4096;
 
 /// A client of one service. Clones share a session, and one connection to each contact.
+///
+/// Concurrent calls take effect in any order. Await a write before a call that has to see it.
 #[derive(Clone, Debug)]
 pub struct Client {
     mail: mpsc::Sender<Mail>,
@@ -144,7 +146,7 @@ impl Client {
     /// # Errors
     /// The reason why there is no answer. [`Failure::may_have_executed`] shows what to conclude.
     pub async fn call(&self, command: Vec<u8>) -> Result<Certified, Failure> {
-        self.submit(None, command, self.limit, Accepts::ReplyKeys).await.map(Certified::from)
+        self.submit(None, command, self.limit, Accepts::ReplyKeys).await.map(|(proven, _)| proven.into())
     }
 
     /// As [`Client::call`], with a proof that others can verify with the service key. That takes longer,
@@ -162,7 +164,7 @@ impl Client {
     /// # Errors
     /// As [`Client::call`].
     pub async fn call_within(&self, command: Vec<u8>, limit: Duration) -> Result<Proven, Failure> {
-        self.submit(None, command, limit, self.accepts).await
+        self.submit(None, command, limit, self.accepts).await.map(|(proven, _)| proven)
     }
 
     /// Sends an envelope, and returns the outcome with the proof that names it, if it wants one. A denial or
@@ -171,7 +173,7 @@ impl Client {
     /// # Errors
     /// As [`Client::call`]. An envelope with an idempotency key can be sent again after any of them.
     pub async fn relay(&self, sealed: &Sealed, limit: Duration) -> Result<Bound, Failure> {
-        let Proven { outcome, proof, .. } =
+        let (Proven { outcome, proof, .. }, _) =
             self.submit(None, sealed.command(), limit, Accepts::ReplyKeys).await?;
         let outcome = smr_wire::decode(&outcome, outcome.len()).expect("the invocation has encoded it");
         Ok(Bound { question: sealed.envelope.digest(), outcome, proof })
@@ -200,6 +202,21 @@ impl Client {
         command: Vec<u8>,
         limit: Duration,
     ) -> Result<Proven, Failure> {
+        self.call_once_routed(key, kept, command, limit).await.map(|(proven, _)| proven)
+    }
+
+    /// As [`Client::call_once_within`], with the route. The service keeps no key of a read without a slot.
+    ///
+    /// # Errors
+    /// As [`Client::call_once`].
+    #[doc(hidden)]
+    pub async fn call_once_routed(
+        &self,
+        key: IdempotencyKey,
+        kept: Option<Duration>,
+        command: Vec<u8>,
+        limit: Duration,
+    ) -> Result<(Proven, Route), Failure> {
         let header = KeyHeader::new(key, kept.map_or(0, |kept| ms_of(kept).max(1)));
         self.submit(Some(header), command, limit, self.accepts).await
     }
@@ -218,7 +235,7 @@ impl Client {
         command: Vec<u8>,
         limit: Duration,
         accepts: Accepts,
-    ) -> Result<Proven, Failure> {
+    ) -> Result<(Proven, Route), Failure> {
         let (header, (done, result)) = (header.map(Box::new), oneshot::channel());
         if self
             .mail
@@ -271,7 +288,7 @@ impl Client {
             };
             return Err(Failure::Unknown(Box::new(unknown)));
         }
-        result.await.unwrap_or(Err(Failure::Abandoned))
+        result.await.unwrap_or(Err(Failure::Abandoned)).map(|(proven, _)| proven)
     }
 
     /// Refuses further calls, waits until the earlier ones end, and closes all connections.

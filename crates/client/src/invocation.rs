@@ -61,7 +61,7 @@ use self::ranking::Ranking;
 use self::verbs::Verbs;
 use crate::chance::Chance;
 use crate::config::{BadConfig, Config, DEADLINE_MS_MAX};
-use crate::outcome::{Failure, Trouble, Unknown};
+use crate::outcome::{Failure, Route, Trouble, Unknown};
 use crate::proof::ProofCheck;
 
 /// The session and all calls of one client identity with one service.
@@ -103,8 +103,8 @@ pub struct Invocation {
     clock: Timestamp,
     /// The effects of the current step.
     effects: Vec<Effect>,
-    /// Sessions and proofs of the answers of the last step.
-    proven: BTreeMap<Ticket, (SessionId, ReplyProof)>,
+    /// Sessions, proofs and routes of the answers of the last step.
+    proven: BTreeMap<Ticket, (SessionId, ReplyProof, Route)>,
     /// Those of the last step.
     pushes: Vec<Push>,
     /// Contacts whose last push was not certified.
@@ -233,6 +233,11 @@ impl Invocation {
     /// The session of an answer that the last step gave, and the proof that was verified for it. A
     /// cosigned answer has [`ReplyProof::Channel`], which proves nothing to others.
     pub fn take_proof(&mut self, ticket: Ticket) -> Option<(SessionId, ReplyProof)> {
+        self.take_routed(ticket).map(|(session, proof, _)| (session, proof))
+    }
+
+    /// As [`Invocation::take_proof`], with the route of the command.
+    pub(crate) fn take_routed(&mut self, ticket: Ticket) -> Option<(SessionId, ReplyProof, Route)> {
         self.proven.remove(&ticket)
     }
 

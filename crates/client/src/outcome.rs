@@ -55,6 +55,18 @@ impl From<Proven> for Certified {
     }
 }
 
+/// The way on which a command got its answer, as its proof shows.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Route {
+    /// The command took a slot.
+    Log,
+    /// The command was a read without a slot.
+    WithoutSlot,
+    /// There is no answer, or it has no proof because the service tolerates only crashes.
+    Unknown,
+}
+
 /// Reason why a call has no answer. [`Failure::may_have_executed`] shows what a caller may conclude.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {

@@ -20,7 +20,7 @@ use super::discovery::Discovery;
 use super::link::{Link, Said, Settings, What};
 use crate::config::Config;
 use crate::invocation::{ContactId, Effect, Event, Input, Invocation, Ticket};
-use crate::outcome::{Certified, Failure, Proven, Unknown};
+use crate::outcome::{Certified, Failure, Proven, Route, Unknown};
 use crate::proof::ServiceProofs;
 use smr_transport::tls::{
     ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED, Expect,
@@ -33,7 +33,7 @@ const EVENTS_MAX: usize = 512;
 /// Largest number of link events that wait for the engine. Links stop reading beyond that.
 const SAID_MAX: usize = 1024;
 
-type Done = oneshot::Sender<Result<Proven, Failure>>;
+type Done = oneshot::Sender<Result<(Proven, Route), Failure>>;
 
 type Asked = oneshot::Sender<Result<(), Failure>>;
 
@@ -295,9 +295,9 @@ impl Engine {
                 // An error of `send` means that the caller has dropped the future.
                 if let Some(done) = self.callers.remove(&ticket) {
                     let _gone = done.send(result.map(|Certified { outcome, slot, number }| {
-                        let (session, proof) =
-                            self.invocation.take_proof(ticket).expect("every answer has one");
-                        Proven { outcome, slot, session, number, proof }
+                        let (session, proof, route) =
+                            self.invocation.take_routed(ticket).expect("every answer has one");
+                        (Proven { outcome, slot, session, number, proof }, route)
                     }));
                 } else if let Some(done) = self.askers.remove(&ticket) {
                     let _gone = done.send(result.map(drop));

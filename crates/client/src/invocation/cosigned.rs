@@ -13,10 +13,10 @@ use smr_wire::web::Bound;
 use smr_wire::{Reply, ReplyProof};
 
 use super::event::{ContactId, Effect, Report};
+use super::exchange::Exchange;
 use super::last_proof::LastProof;
-use super::verbs::Route;
 use super::{Asked, Invocation};
-use crate::outcome::Lie;
+use crate::outcome::{Lie, Route};
 
 impl Invocation {
     /// The frame that carries the `message` of an [`Effect::Send`] of the last step.
@@ -53,7 +53,7 @@ impl Invocation {
         if asked.accepts() == Accepts::ServiceKey {
             return self.effects.push(Effect::Report(Report::Surplus(contact)));
         }
-        match self.judge_cosigned(contact, &reply, asked, route) {
+        match self.judge_cosigned(contact, &reply, asked) {
             Ok(()) => {
                 let CosignedReply { about, outcome, proof } = reply;
                 let proof = ReplyProof::Channel { slot: proof.slot() };
@@ -76,21 +76,18 @@ impl Invocation {
         contact: ContactId,
         CosignedReply { about, outcome, proof }: &CosignedReply,
         asked: Asked,
-        route: Route,
     ) -> Result<(), Lie> {
-        let leaves: Vec<Digest> = match route {
+        let leaves: Vec<Digest> = if proof.is_read() {
             // A contact may still work on an earlier copy of the request, which had more commands.
-            Route::WithoutSlot => {
-                let copies = self.exchanges.get(&asked.exchange).into_iter().flat_map(|it| &it.signed_copies);
-                copies.rev().map(|copy| copy.leaf(about.number, outcome)).collect()
-            }
-            // A command that the service has not read as an envelope has the usual leaf.
-            Route::Log => {
-                let bound = asked.question_for(outcome).map(|question| Bound::leaf(&question, outcome));
-                bound.into_iter().chain([Reply::leaf(&self.client, about, outcome)]).collect()
-            }
+            let copies = self.exchanges.get(&asked.exchange).into_iter().flat_map(Exchange::signed_copies);
+            copies.map(|copy| copy.leaf(about.number, outcome)).collect()
+        } else {
+            asked.question_for(outcome).iter().map(|question| Bound::leaf(question, outcome)).collect()
         };
-        for leaf in leaves {
+        // A command of the log that the service has not read as an envelope has the usual leaf.
+        let client = (!proof.is_read()).then_some(self.client);
+        let usual = client.iter().map(|client| Reply::leaf(client, about, outcome));
+        for leaf in leaves.into_iter().chain(usual) {
             match self.verify_leaf(contact, proof, leaf) {
                 Err(Lie::Signature) => {}
                 verdict => return verdict.and(asked.check_kind(outcome)),
@@ -101,12 +98,12 @@ impl Invocation {
 
     fn verify_leaf(&mut self, contact: ContactId, proof: &CosignedProof, leaf: Digest) -> Result<(), Lie> {
         let keys = self.contacts.reply_keys(contact).ok_or(Lie::Unproven)?;
-        if self.last_proof.as_ref().is_some_and(|last| last.covers(proof, leaf, &mut self.climber)) {
+        if self.last_proof.as_ref().is_some_and(|last| last.covers(keys, proof, leaf, &mut self.climber)) {
             return Ok(());
         }
         match proof.claims(keys, leaf, &mut self.climber) {
             Ok(claims) if self.proofs.verify_claims(&claims) => {
-                self.last_proof = LastProof::new(proof, leaf, &mut self.climber);
+                self.last_proof = LastProof::new(keys, proof, leaf, &mut self.climber);
                 Ok(())
             }
             Err(BadProof::Path) => Err(Lie::Path),

@@ -1,6 +1,7 @@
 //! A signed request in progress. One contact at a time has it, until each of its commands has an outcome.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use smr_crypto::IdentityKey;
 use smr_wire::client::{CommandId, TimedCommand};
@@ -46,11 +47,10 @@ pub(super) fn command_bytes_max(config: &Config) -> usize {
 pub(super) struct Exchange {
     /// With deadlines, if the client knows when the session was opened.
     pub(super) call: Call,
-    /// The request as it was sent last. `None` before the first send, and after a command was removed.
-    request: Option<(Form, Request)>,
-    /// The distinct signed requests that were sent, one of which the proof of a read names. Each form and
-    /// number of open commands has at most one.
-    pub(super) signed_copies: Vec<ReadRequest>,
+    /// `None` before the first send.
+    last_copy: Option<SentCopy>,
+    /// The distinct signed copies before it. Each form and number of open commands has at most one.
+    earlier_copies: Vec<ReadRequest>,
     /// The verb of all commands, if they may read. The first reply shows their route, and takes it.
     pub(super) verb: Option<Vec<u8>>,
     /// Whether every copy that was sent had deadlines.
@@ -74,6 +74,24 @@ pub(super) struct Exchange {
     pub(super) sent_at: Timestamp,
 }
 
+/// The request as it was sent.
+#[derive(Clone, Debug)]
+struct SentCopy {
+    form: Form,
+    /// `Exchange::open` at that time.
+    open: usize,
+    request: Request,
+    /// Computed on demand, since a reply from the log does not need it.
+    digest: OnceLock<ReadRequest>,
+}
+
+impl SentCopy {
+    /// `None` for an unsigned request. A contact could predict that, and collect its answers ahead of time.
+    fn digest(&self) -> Option<ReadRequest> {
+        (!self.request.is_unsigned()).then(|| *self.digest.get_or_init(|| ReadRequest::of(&self.request)))
+    }
+}
+
 /// Relation between the request and `Exchange::contact`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Held {
@@ -92,8 +110,8 @@ impl Exchange {
     pub(super) fn new(call: Call, open: usize) -> Exchange {
         Exchange {
             call,
-            request: None,
-            signed_copies: Vec::new(),
+            last_copy: None,
+            earlier_copies: Vec::new(),
             verb: None,
             expires: true,
             open,
@@ -137,25 +155,31 @@ impl Exchange {
         self.held = Held::Yes;
         self.sent_at = clock;
         self.expires &= form != Form::Plain && matches!(self.call, Call::TimedCommands { .. });
-        self.request.take_if(|(before, _)| *before != form);
+        let open = self.open;
+        if let Some(outdated) = self.last_copy.take_if(|copy| (copy.form, copy.open) != (form, open))
+            && let Some(digest) = outdated.digest()
+            && !self.earlier_copies.contains(&digest)
+        {
+            self.earlier_copies.push(digest);
+        }
         let make = || match form {
             Form::Plain => Request::sign(key, service, plain(&self.call)),
             Form::Timed => Request::sign(key, service, self.call.clone()),
             Form::Known => Request::unsigned(ClientId(key.public()), service, self.call.clone()),
         };
-        let (_, request) = self.request.get_or_insert_with(|| (form, make()));
-        // A contact could predict an unsigned request, and collect its answers ahead of time.
-        let copy = (!request.is_unsigned()).then(|| ReadRequest::of(request));
-        let new = copy.filter(|copy| !self.signed_copies.contains(copy));
-        self.signed_copies.extend(new);
-        request.clone()
+        let copy = || SentCopy { form, open, request: make(), digest: OnceLock::new() };
+        self.last_copy.get_or_insert_with(copy).request.clone()
+    }
+
+    /// The signed requests that were sent, the last one first. The proof of a read names one of them.
+    pub(super) fn signed_copies(&self) -> impl Iterator<Item = ReadRequest> {
+        self.last_copy.iter().filter_map(SentCopy::digest).chain(self.earlier_copies.iter().rev().copied())
     }
 
     /// Removes a command that needs no reply any more. The request with the others is made again only if it
     /// is sent again.
     pub(super) fn settle(&mut self, about: CommandId) -> Option<Command> {
         self.open = self.open.saturating_sub(1);
-        self.request = None;
         match &mut self.call {
             Call::Commands { commands, .. } => {
                 let at = commands.binary_search_by_key(&about.number, |command| command.number).ok()?;

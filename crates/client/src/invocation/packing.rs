@@ -105,7 +105,12 @@ impl Invocation {
         if caller.accepts == Accepts::ServiceKey {
             return Kind::Proven;
         }
-        let content = KeyHeader::split(bytes).map_or(bytes, |(_, content)| content);
+        let content = match KeyHeader::split(bytes) {
+            // Acknowledgements begin with a random key, and would fill the table of verbs.
+            Some((header, _)) if header == KeyHeader::acknowledging() => return Kind::Other,
+            Some((_, content)) => content,
+            None => bytes,
+        };
         let sealed = Sealed::of(content);
         let command = sealed.as_ref().map_or(Some(content), |sealed| sealed.envelope.plain_read());
         let Some(verb) = command.map(verb_of) else { return Kind::Other };

@@ -12,9 +12,8 @@ use super::contacts::Link;
 use super::event::{ContactId, Effect, Report};
 use super::exchange::Held;
 use super::keyed::AT_ONCE;
-use super::verbs::Route;
 use super::{Asked, Invocation, Session};
-use crate::outcome::{Certified, Failure, Lie, Trouble, UNAVAILABLE};
+use crate::outcome::{Certified, Failure, Lie, Route, Trouble, UNAVAILABLE};
 
 /// Size from which a reply can delay the replies behind it noticeably, in bytes.
 const LARGE_REPLY_BYTES: usize = 16 << 10;
@@ -81,7 +80,11 @@ impl Invocation {
             }
             return self.lie(contact, lie);
         }
-        self.accept(contact, reply, asked, Route::Log);
+        let route = match reply.proof {
+            ReplyProof::Certified { .. } => Route::Log,
+            ReplyProof::Channel { .. } => Route::Unknown,
+        };
+        self.accept(contact, reply, asked, route);
     }
 
     /// Settles a command with a reply that was verified.
@@ -119,7 +122,7 @@ impl Invocation {
             self.note_refusal(reply.about.session, Refusal::SessionGone);
             self.enqueue(caller, command.bytes);
         } else {
-            self.conclude(reply, asked);
+            self.conclude(reply, asked, route);
         }
     }
 
@@ -195,7 +198,7 @@ impl Invocation {
         }
     }
 
-    fn conclude(&mut self, reply: Reply, asked: Asked) {
+    fn conclude(&mut self, reply: Reply, asked: Asked, route: Route) {
         let CommandId { session, number } = reply.about;
         let encoded = asked.question_for(&reply.outcome).map(|_| smr_wire::encode(&reply.outcome));
         let result = match encoded.map_or(reply.outcome, Outcome::Answer) {
@@ -210,7 +213,7 @@ impl Invocation {
                 self.sessions_gone = 0;
                 let slot = reply.proof.slot();
                 if let Some(caller) = &asked.caller {
-                    self.proven.insert(caller.ticket, (session, reply.proof));
+                    self.proven.insert(caller.ticket, (session, reply.proof, route));
                 }
                 Ok(Certified { outcome, slot, number })
             }

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 use smr_wire::Timestamp;
 
+use crate::outcome::Route;
+
 /// Requests in a row that took the log, after which a verb counts as writing.
 const LOGGED_MAX: u8 = 3;
 
@@ -53,8 +55,8 @@ impl Verbs {
         let Some(known) = self.known.get_mut(verb) else { return };
         match route {
             Route::WithoutSlot => *known = Verb { has_read: true, ..Verb::default() },
-            Route::Log if known.logged + 1 < LOGGED_MAX => known.logged += 1,
-            Route::Log => known.next_trial = Some(clock.plus_ms(TRIAL_EVERY_MS)),
+            Route::Log | Route::Unknown if known.logged + 1 < LOGGED_MAX => known.logged += 1,
+            Route::Log | Route::Unknown => known.next_trial = Some(clock.plus_ms(TRIAL_EVERY_MS)),
         }
     }
 }
@@ -65,13 +67,6 @@ pub(super) enum Guess {
     Writes,
     /// A request without other verbs will show it.
     Trial,
-}
-
-/// The way on which a command got its answer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Route {
-    Log,
-    WithoutSlot,
 }
 
 #[derive(Default)]

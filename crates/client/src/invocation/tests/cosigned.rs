@@ -174,3 +174,21 @@ fn reads_leave_apart_and_writes_keep_their_order_and_soon_share_a_request() {
         assert_eq!(shapes.join(" "), expected);
     }
 }
+
+#[test]
+fn an_answer_shows_whether_its_command_took_a_slot() {
+    for (reply, expected) in [written, read].into_iter().zip([Route::Log, Route::WithoutSlot]) {
+        let mut bench = Bench::cosigning();
+        let request = bench.send(&["get a"]).remove(0);
+        bench.hear(reply(&request, 1, 3));
+        assert_eq!(bench.client.take_routed(Ticket(1)).map(|(.., route)| route), Some(expected));
+    }
+}
+
+#[test]
+fn acknowledgements_are_no_verbs_and_share_a_request() {
+    let mut bench = Bench::cosigning();
+    let commands = [b"a", b"b"].map(|key| KeyHeader::acknowledging().before(key));
+    bench.step(commands.map(|command| Event::Call { ticket: Ticket(1), command }));
+    assert_eq!(bench.requests().len(), 1);
+}
