@@ -9,13 +9,14 @@ use axum::http::HeaderValue;
 use serde::Serialize;
 use smr_app::usage::Usage;
 use smr_client::connect::BadClient;
+use smr_client::outcome::Route;
 use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
 use smr_wire::client::{ProofKind, is_error};
 use smr_wire::frames::Accepts;
 use smr_wire::idempotency::Acknowledgement;
 use smr_wire::web::Sealed;
-use smr_wire::{ClientId, Descriptor, Slot};
+use smr_wire::{ClientId, Descriptor};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
@@ -255,17 +256,9 @@ impl Gateway {
             (place.session, Work::First(place))
         };
         let (done, outcome) = watch::channel(None);
-        let is_believed = self.config.descriptor.proofs.contains(&ProofKind::Channel);
-        let read_up_to = match work {
-            Work::First(place) if place.is_read && is_believed => Some(Slot(u64::MAX)),
-            // Where machines may lie, any concurrent write can send a read to the log.
-            Work::First(place) if place.is_read => Some(place.seen),
-            _ => None,
-        };
-        let attempt = Attempt { session, outcome, deadline: terms.limit, read_up_to };
-        if read_up_to.is_none() {
-            self.send_receipts(&mut state, &command);
-        }
+        let is_likely_read = matches!(work, Work::First(place) if place.is_read);
+        let attempt = Attempt { session, outcome, deadline: terms.limit, is_likely_read };
+        self.send_receipts(&mut state, &command);
         if let Some((key, digest)) = keyed {
             state.keys.begin(key, digest, attempt.clone());
         }
@@ -286,10 +279,10 @@ impl Gateway {
         Ok(Accepted::Began(attempt))
     }
 
-    /// They share the session of a `write`, so they open no further one, and take no read into the log.
-    fn send_receipts(self: &Arc<Self>, state: &mut State, write: &[u8]) {
+    /// Sends a full batch beside `command`. Only commands of the log add to a batch.
+    fn send_receipts(self: &Arc<Self>, state: &mut State, command: &[u8]) {
         if let Some(batch) = state.receipts.take(self.limit.load(Ordering::Relaxed), self.began.elapsed())
-            && let Some(place) = state.windows.take(write)
+            && let Some(place) = state.windows.take_beside(command)
         {
             let gateway = Arc::clone(self);
             tokio::spawn(async move {
@@ -447,21 +440,24 @@ struct Attempt {
     outcome: watch::Receiver<Option<Ended>>,
     /// For its [`receipt`].
     deadline: Duration,
-    /// The last slot with which a reply counts as that of a read without a slot. `None` for a write.
-    read_up_to: Option<Slot>,
+    /// The guess for a reply that does not show its route.
+    is_likely_read: bool,
 }
 
 impl Attempt {
     /// The deadline, if the log may have the key.
     fn deadline_in_log(&self) -> Option<Duration> {
-        let ended = self.outcome.borrow();
-        let slot = ended.as_ref().and_then(|ended| Some(ended.outcome.as_ref().ok()?.slot));
-        self.read_up_to.is_none_or(|last| slot > Some(last)).then_some(self.deadline)
+        let route = self.outcome.borrow().as_ref().map_or(Route::Unknown, |ended| ended.route);
+        match route {
+            Route::Log => Some(self.deadline),
+            Route::WithoutSlot => None,
+            Route::Unknown => (!self.is_likely_read).then_some(self.deadline),
+        }
     }
 
     async fn ended(&mut self) -> Ended {
         let ended = self.outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
-        ended.unwrap_or(Ended { outcome: Err(Failure::Abandoned), key: None })
+        ended.unwrap_or_else(|| Ended::without_key(Err(Failure::Abandoned)))
     }
 }
 
@@ -471,5 +467,21 @@ fn size_of_content(outcome: &Result<Proven, Failure>) -> usize {
         Err(Failure::Unknown(unknown)) => unknown.command.len(),
         Err(Failure::Fault(text)) => text.len(),
         Err(_) => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_receipt_follows_the_proven_route_and_otherwise_the_guess() {
+        let is_in_log = |route, is_likely_read| {
+            let ended = Ended { route, ..Ended::without_key(Err(Failure::Abandoned)) };
+            let outcome = watch::channel(Some(ended)).1;
+            Attempt { session: 0, outcome, deadline: DEADLINE, is_likely_read }.deadline_in_log().is_some()
+        };
+        assert!(is_in_log(Route::Log, true) && !is_in_log(Route::WithoutSlot, false));
+        assert!(is_in_log(Route::Unknown, false) && !is_in_log(Route::Unknown, true));
     }
 }

@@ -1,7 +1,7 @@
 //! Receipts, by which a caller acknowledges the answer to a call with an idempotency key.
 //!
 //! ```text
-//!   answer with a receipt --> the next request returns it --> a later write takes a batch into the log
+//!   answer with a receipt --> the next request returns it --> a full batch enters the log
 //! ```
 //!
 //! A receipt has all that the service needs, so it may return to another gateway.
@@ -23,7 +23,7 @@ const MARGIN: Duration = Duration::from_secs(5);
 /// Acknowledgements in one command. More of a larger batch would miss their checkpoint.
 const BATCH: usize = 32;
 
-/// Most that wait for a write. Older ones give way, and their keys keep their time.
+/// Most that wait for a call. Older ones give way, and their keys keep their time.
 const WAITING_MAX: usize = 32 * BATCH;
 
 /// An older one could meet another call that has its key again.

@@ -5,6 +5,7 @@ use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use smr_client::connect::BadClient;
+use smr_client::outcome::Route;
 use smr_client::{Client, Failure, NO_KEYS, Proven, Unknown};
 use smr_crypto::IdentityKey;
 use smr_wire::client::SESSION_KEPT_MS;
@@ -49,6 +50,8 @@ pub(crate) struct Ended {
     pub(crate) outcome: Result<Proven, Failure>,
     /// The idempotency key, if the service has received it with the command.
     pub(crate) key: Option<Key>,
+    /// Known only for the first attempt with a key.
+    pub(crate) route: Route,
 }
 
 impl Sessions {
@@ -92,21 +95,25 @@ impl Sessions {
         if let Some(key) = key {
             let key = match key.resolve(&client, self.kept, limit).await {
                 Ok(key) => key,
-                Err(failure) => return Ended { outcome: Err(failure), key: None },
+                Err(failure) => return Ended::without_key(Err(failure)),
             };
             let left = limit.saturating_sub(began.elapsed());
-            match client.call_once_within(key, self.kept, command.clone(), left).await {
+            let routed = client.call_once_routed(key, self.kept, command.clone(), left).await;
+            let route = routed.as_ref().map_or(Route::Unknown, |(_, route)| *route);
+            match routed.map(|(proven, _)| proven) {
                 Err(Failure::Forbidden { why: NO_KEYS }) => {}
                 outcome @ Err(Failure::Refused(Refusal::SessionGone))
                     if may_repeat(began.elapsed(), self.kept) =>
                 {
                     let left = Terms { limit, accepts }.since(began);
-                    return self.ask_again(session, Ended { outcome, key: Some(key) }, command, left).await;
+                    return self
+                        .ask_again(session, Ended { outcome, key: Some(key), route }, command, left)
+                        .await;
                 }
-                outcome => return Ended { outcome, key: Some(key) },
+                outcome => return Ended { outcome, key: Some(key), route },
             }
         }
-        Ended { outcome: client.call_within(command, limit.saturating_sub(began.elapsed())).await, key: None }
+        Ended::without_key(client.call_within(command, limit.saturating_sub(began.elapsed())).await)
     }
 
     /// Asks for the outcome of a command whose `earlier` attempt [is in doubt](Ended::is_in_doubt): first
@@ -118,7 +125,7 @@ impl Sessions {
         command: Vec<u8>,
         Terms { limit, accepts }: Terms,
     ) -> Ended {
-        let (client, began, Ended { mut outcome, key }) =
+        let (client, began, Ended { mut outcome, key, .. }) =
             (self.accepting(session, accepts), Instant::now(), earlier);
         if let Err(Failure::Unknown(unknown)) = outcome {
             outcome = client.ask_again_within(*unknown, limit).await;
@@ -133,7 +140,7 @@ impl Sessions {
                 later => outcome = later,
             }
         }
-        Ended { outcome, key }
+        Ended { outcome, key, route: Route::Unknown }
     }
 
     /// The outcome of an `earlier` attempt for a repeat. If that needs a proof which the attempt did not ask
@@ -175,6 +182,10 @@ impl Terms {
 }
 
 impl Ended {
+    pub(crate) fn without_key(outcome: Result<Proven, Failure>) -> Ended {
+        Ended { outcome, key: None, route: Route::Unknown }
+    }
+
     /// Whether the service may know more about the command.
     pub(crate) fn is_in_doubt(&self) -> bool {
         matches!(self.outcome, Err(Failure::Unknown(_))) || (self.key.is_some() && is_lost(&self.outcome))

@@ -82,10 +82,21 @@ impl Windows {
         self.place(verb, envelope.sender)
     }
 
+    /// A place for receipts that leave with `command`. They share the session of a write, and so open no
+    /// further one. They avoid that of a read, which they could take into the log.
+    pub(crate) fn take_beside(&mut self, command: &[u8]) -> Option<Place> {
+        let verb = Digest::of(VERB, &[verb_of(command)]);
+        self.place(if self.is_reading(verb) { with_slot(command) } else { verb }, Sender::Client)
+    }
+
+    fn is_reading(&self, verb: Digest) -> bool {
+        self.reading.get(&verb).is_some_and(|left| *left > 0)
+    }
+
     fn place(&mut self, verb: Digest, sender: Sender) -> Option<Place> {
         let is_own = |window: &Window| window.oldest().is_some_and(|oldest| oldest.verb == verb);
         let may_spread = self.all.iter().filter(|window| is_own(window)).count() < VERB_SESSIONS_MAX;
-        let is_read = self.reading.get(&verb).is_some_and(|left| *left > 0);
+        let is_read = self.is_reading(verb);
         let idle = self.all.iter().filter(|window| window.pending.is_empty()).count();
         let of_other_kind =
             |window: &Window| if is_read { window.pending.len() - window.reads } else { window.reads };
@@ -138,7 +149,7 @@ pub(crate) struct Place {
     position: u64,
     verb: Digest,
     /// The slot of the last reply before the command.
-    pub(crate) seen: Slot,
+    seen: Slot,
 }
 
 /// The session with the lowest gets a command.
@@ -226,6 +237,15 @@ mod tests {
         let kinds = places.map(|place| (place.is_read, place.session == first.session));
         assert_eq!(kinds, [(true, true), (false, false), (false, false)]);
         assert!(!windows.take_accepting(b"browse", Accepts::ServiceKey).unwrap().is_read);
+    }
+
+    #[test]
+    fn receipts_share_the_session_of_a_write_and_avoid_that_of_a_read() {
+        let mut windows = Windows::default();
+        let [read, write] = [b"get", b"put"].map(|command| windows.take(command).unwrap());
+        windows.note_reply(read, Slot(0));
+        assert_eq!(windows.take_beside(b"put").unwrap().session, write.session);
+        assert_ne!(windows.take_beside(b"get").unwrap().session, read.session);
     }
 
     #[test]
