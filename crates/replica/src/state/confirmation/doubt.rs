@@ -140,9 +140,10 @@ impl Doubts {
             mistake: mistakes.first().copied().unwrap_or(Mistake::Changes),
             suspects: roots.into_iter().map(|root| suspect(root, &all, group)).collect(),
         };
-        // A faulty signer can make any read fall back to the log, but cannot make it end a process.
+        // A faulty signer can send a correct read to the log, which allows less time. It cannot make replies
+        // differ or end a process, and without a quarantine each such call would abort slots.
         let fallbacks = self.0.values().filter(|doubt| doubt.is_fallback).count();
-        let is_exempt = fallbacks >= group.believed() && common.mistake != Mistake::Exit;
+        let is_exempt = fallbacks >= group.believed() && common.mistake == Mistake::Hang;
         Some(Finding::Mistake { common, is_sole, is_strike: is_certain && !is_exempt })
     }
 }

@@ -259,7 +259,7 @@ fn one_caller_cannot_renew_a_quarantine_for_all() {
 }
 
 #[test]
-fn a_read_that_has_fallen_back_counts_toward_no_quarantine() {
+fn a_slow_read_that_has_fallen_back_counts_toward_no_quarantine() {
     use Mistake::{Exit, Hang, Reply};
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
         let is_paused = |mistake: Mistake, witnesses: u16| {
@@ -276,7 +276,8 @@ fn a_read_that_has_fallen_back_counts_toward_no_quarantine() {
             assert_eq!(log.state.faults().count(), 2);
             log.is_paused("scan a")
         };
-        assert!(!is_paused(Hang, 2) && !is_paused(Reply, 2));
+        assert!(!is_paused(Hang, 2));
+        assert!(is_paused(Reply, 3), "each call would fall back, and abort slots");
         assert!(is_paused(Hang, 1), "one replica may lie");
         assert!(is_paused(Exit, 3), "each call would restart the program");
     }
