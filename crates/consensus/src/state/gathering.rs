@@ -21,6 +21,9 @@ const WAIT_SLOTS: u64 = 2;
 /// may hang.
 const LONG_MS: Range<u64> = 20..500;
 
+/// Commands of a slot from which their clients may take longer to come back than the longest wait.
+const CROWD: u64 = 64;
+
 /// Strikes for a wait in vain. So many double the number of slots that follow the next one without a wait. A
 /// good wait takes one strike back.
 const STRIKES_PER_MISS: u32 = 3;
@@ -60,6 +63,11 @@ pub struct Gathering {
     awaited: u64,
     /// The latest end of the wait after the last proposal.
     until: Timestamp,
+    /// Commands that may still be missing at that time. Many clients of a long slot need more than the longest
+    /// wait, and a pause would split them into many groups.
+    excused: u64,
+    /// Number of commands in the last proposal.
+    commands: u64,
     is_waiting: bool,
     /// [`Seen::arrived`] at the end of a wait after which all clients were back, until the slot is decided.
     gathered: Option<u64>,
@@ -73,7 +81,7 @@ impl Gathering {
     pub fn proposed(&mut self, slot: Slot, clock: Timestamp, commands: u64) {
         self.open = (self.pause == 0).then_some((slot, commands));
         (self.proposed, self.until, self.is_waiting) = (Some(clock), Timestamp(0), false);
-        self.pause = self.pause.saturating_sub(1);
+        (self.commands, self.pause) = (commands, self.pause.saturating_sub(1));
     }
 
     /// Whether the next proposal waits.
@@ -90,11 +98,15 @@ impl Gathering {
             return Wait::No;
         }
         if let Some(proposed) = self.proposed.take() {
-            self.until = seen.clock.plus_ms((WAIT_SLOTS * seen.clock.since(proposed)).min(wait_max_ms));
+            let wanted_ms = WAIT_SLOTS * seen.clock.since(proposed);
+            self.until = seen.clock.plus_ms(wanted_ms.min(wait_max_ms));
+            self.excused =
+                if wanted_ms > wait_max_ms && self.commands >= CROWD { self.commands / 2 } else { 0 };
         }
         let (are_back, left_ms) = (seen.arrived >= self.awaited, self.until.since(seen.clock));
         // The clock may have jumped back.
         let has_time = (1..=wait_max_ms).contains(&left_ms);
+        let is_miss = !has_time && seen.arrived + self.excused < self.awaited;
         if !has_time {
             self.awaited = 0;
         }
@@ -105,7 +117,7 @@ impl Gathering {
             (true, true) => Wait::Lasts,
             (true, false) => {
                 self.gathered = are_back.then_some(seen.arrived);
-                if !are_back && !has_time {
+                if is_miss {
                     self.pause = (1 << (self.strikes / STRIKES_PER_MISS)) - 1;
                     self.strikes = (self.strikes + STRIKES_PER_MISS).min(STRIKES_MAX);
                 }
@@ -213,6 +225,26 @@ mod tests {
         gathering.time_is_up();
         assert_eq!(gathering.wait(seen(1069), 20), Wait::Ends);
         assert_eq!(gathering.wait(seen(1069), 20), Wait::No);
+    }
+
+    #[test]
+    fn a_wait_that_is_too_short_for_a_crowd_is_no_miss_if_half_of_it_is_back() {
+        let is_miss = |(slot_ms, commands, back)| {
+            let seen = |ms, arrived| Seen {
+                clock: Timestamp(ms),
+                decided: Slot(1),
+                is_settled: true,
+                arrived,
+                may_wait: true,
+            };
+            let mut gathering = Gathering::default();
+            gathering.proposed(Slot(1), Timestamp(0), commands);
+            gathering.wait(seen(slot_ms, commands), 20);
+            assert_eq!(gathering.wait(seen(slot_ms + 20, commands + back), 20), Wait::Ends);
+            gathering.strikes > 0
+        };
+        let cases = [(30, 200, 100), (30, 200, 99), (10, 200, 199), (30, 8, 7)];
+        assert_eq!(cases.map(is_miss), [false, true, true, true]);
     }
 
     #[test]
