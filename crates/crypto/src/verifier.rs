@@ -140,7 +140,7 @@ impl Verifier {
             let is_valid = |key: Decoded| key.alone.verify(&signature.0.into(), &statement.0).is_ok();
             return self.decoded(key).is_some_and(is_valid);
         }
-        let mut seed = blake3::Hasher::new();
+        let mut seed = blake3::Hasher::new_keyed(b"SMRCLOUD-SIGNATURE-BATCH-SEED-V1");
         for (_, memo) in claims {
             seed.update(&memo.0);
         }
