@@ -1,6 +1,6 @@
 //! Tagged SHA-256. Every kind of signed or compared statement has a tag of its own, so one kind cannot be
 //! mistaken for another. Each part is preceded by its length, so different lists of parts do not collide.
-//! [`Digest::of_bulk`] is faster, for large data that only replicas compare.
+//! [`Digest::of_bulk`] is faster, for large data that no SDK has to hash.
 
 use std::io::{self, Read};
 

@@ -128,10 +128,11 @@ impl ReadRequest {
         ReadRequest(Digest::of_value("SMRCLOUD-READ-REQUEST-V1", request))
     }
 
-    /// The leaf of one of its commands: `SHA-256(0x00 request number outcome)`, in their borsh encodings.
+    /// The leaf of one of its commands: [`Digest::of_bulk`] of request, number and outcome, in their borsh
+    /// encodings. Each signer hashes the whole answer in its event loop, for which SHA-256 is too slow.
     #[must_use]
     pub fn leaf(&self, number: RequestNumber, outcome: &Outcome) -> Digest {
-        merkle::leaf(&crate::encode(&(self.0, number, outcome)))
+        Digest::of_bulk(b"SMRCLOUD-READ-OUTCOME-V1", &crate::encode(&(self.0, number, outcome)))
     }
 }
 

@@ -57,6 +57,9 @@ pub(super) struct Ends {
 /// of a turn.
 const HELD_MAX: usize = 4096;
 
+/// After a turn of this length, the links get the thread. Tokio counts turns, whatever time they take.
+const YIELD_AFTER: Duration = Duration::from_millis(1);
+
 /// How long a primary that is stopping waits for its successor. Without one, the others would have to
 /// find out that it is gone.
 const HAND_OVER: Duration = Duration::from_millis(500);
@@ -128,9 +131,13 @@ impl EventLoop {
                 // forwarded in a packet of its own.
                 tokio::task::yield_now().await;
             }
+            let began = Instant::now();
             turn.drain(..).for_each(|waiting| self.take(waiting));
             queues.inbox.grow(self.runtime.known().contacts.len(), &self.runtime.sources);
             self.publish();
+            if began.elapsed() >= YIELD_AFTER {
+                tokio::task::yield_now().await;
+            }
         };
         match &end {
             Err(why) if why.replacement(&self.runtime.addresses.dir).is_none() => {

@@ -1,10 +1,11 @@
 //! Runs [reads on snapshots](smr_app::host::snapshot_reads) beside the event loop and the log.
 
 mod crash_mark;
+mod ended;
 mod memory;
 mod threads;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::host::processes::Wanted;
@@ -12,13 +13,13 @@ use smr_app::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
 use smr_app::{AnyHost, HostCommand};
 use smr_replica::config::ENDLESS_MS;
 use smr_replica::sessions::Key;
-use smr_replica::{Config, Event, Version};
+use smr_replica::{Config, Version};
 use tokio::time::Instant;
 use tracing::warn;
 
 use self::crash_mark::CrashMark;
+use self::ended::Ended;
 use self::threads::Threads;
-use crate::net::inbox::Results;
 use crate::runtime::Runtime;
 
 /// Time for which a look at the memory holds.
@@ -36,15 +37,9 @@ pub(super) struct Readers {
     room: Option<(bool, Instant)>,
 }
 
-/// The outcomes that the event loop has yet to take. They share one event.
-struct Ended {
-    outcomes: Mutex<Vec<(Key, ReadOutcome)>>,
-    results: Results,
-}
-
 impl Readers {
     pub(super) fn new(runtime: Arc<Runtime>) -> Readers {
-        let ended = Arc::new(Ended { outcomes: Mutex::default(), results: runtime.sources.results.clone() });
+        let ended = Arc::new(Ended::new(runtime.sources.results.clone()));
         let (mark, own) = (CrashMark::open(&runtime.addresses.dir, Instant::now()), ended.clone());
         let threads = Threads::new(Arc::new(move |key, outcome| own.put(key, outcome)));
         Readers { runtime, ended, threads, mark, room: None }
@@ -78,8 +73,7 @@ impl Readers {
     }
 
     pub(super) fn take_ended(&self) -> Vec<(Key, ReadOutcome)> {
-        let outcomes =
-            std::mem::take(&mut *self.ended.outcomes.lock().unwrap_or_else(PoisonError::into_inner));
+        let outcomes = self.ended.take();
         for (_, outcome) in &outcomes {
             if let Err(why @ (Abandoned::Hangs | Abandoned::Lingers | Abandoned::Exits)) = outcome {
                 warn!(?why, "the program does not finish a read");
@@ -120,17 +114,6 @@ impl Readers {
         let (count, has_room) = (config.processes as usize, self.room.is_some_and(|(has_room, _)| has_room));
         if let Some(processes) = host.processes() {
             processes.configure(Wanted { count, has_room, read_limit: read_limit(config) });
-        }
-    }
-}
-
-impl Ended {
-    fn put(&self, key: Key, outcome: ReadOutcome) {
-        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
-        outcomes.push((key, outcome));
-        if outcomes.len() == 1 {
-            drop(outcomes);
-            self.results.put(Event::SnapshotRead(Vec::new()));
         }
     }
 }
