@@ -58,6 +58,7 @@ impl From<Proven> for Certified {
 /// The way on which a command got its answer, as its proof shows.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum Route {
     /// The command took a slot.
     Log,

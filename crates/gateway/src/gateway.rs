@@ -451,7 +451,7 @@ impl Attempt {
         match route {
             Route::Log => Some(self.deadline),
             Route::WithoutSlot => None,
-            Route::Unknown => (!self.is_likely_read).then_some(self.deadline),
+            _ => (!self.is_likely_read).then_some(self.deadline),
         }
     }
 
