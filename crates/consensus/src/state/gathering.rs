@@ -63,8 +63,8 @@ pub struct Gathering {
     awaited: u64,
     /// The latest end of the wait after the last proposal.
     until: Timestamp,
-    /// Commands that may still be missing at that time. Many clients of a long slot need more than the longest
-    /// wait, and a pause would split them into many groups.
+    /// Commands that may still be missing at that time. Many clients of a long slot need more than the
+    /// longest wait, and a pause would split them into many groups.
     excused: u64,
     /// Number of commands in the last proposal.
     commands: u64,

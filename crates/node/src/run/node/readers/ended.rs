@@ -9,7 +9,7 @@ use smr_replica::sessions::Key;
 
 use crate::net::inbox::Results;
 
-/// Bytes of answers with which an event ends. The event loop copies and hashes them, and votes wait meanwhile.
+/// Bytes of answers with which an event ends. The event loop copies and hashes them while votes wait.
 const EVENT_BYTES: usize = 1 << 20;
 
 /// While it has outcomes, exactly one event is on its way.
