@@ -32,6 +32,32 @@ pub(crate) fn stopped() -> Status {
     Status::unavailable("etcdserver: server stopped")
 }
 
+pub(crate) fn cancelled() -> Status {
+    Status::cancelled("context canceled")
+}
+
+pub(crate) fn session_expired() -> Status {
+    Status::unknown("mutex: session is expired")
+}
+
+pub(crate) fn not_leader() -> Status {
+    Status::unknown("election: not leader")
+}
+
+pub(crate) fn vacant() -> Status {
+    Status::unknown("election: no leader")
+}
+
+pub(crate) fn no_leader_key() -> Status {
+    Status::unknown("\"leader\" field must be provided")
+}
+
+/// The services Lock and Election of etcd pass on only the text of a refusal. An outage keeps its code, so
+/// that a client tries another gateway.
+pub(crate) fn of_queue(status: Status) -> Status {
+    if status.code() == tonic::Code::Unavailable { status } else { Status::unknown(status.message()) }
+}
+
 pub(crate) fn unimplemented(what: &str) -> Status {
     Status::unimplemented(format!("smrcloud does not implement {what}; docs/etcd.md names what replaces it"))
 }

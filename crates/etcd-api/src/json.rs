@@ -23,17 +23,21 @@ use tonic::{Code, Status};
 use crate::api::Api;
 use crate::failure;
 use crate::methods::{METHODS, Method, VERSION};
+use crate::pieces::Pieces;
+use crate::room::aside;
 
 /// Time in which a healthy service answers.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+
+const PREFIXES: [&str; 2] = ["/v3/", "/v3beta/"];
 
 pub(crate) fn routes(api: &Arc<Api>) -> Router {
     let mut router = Router::new().route("/version", get(version));
     for &(method, service, paths) in METHODS {
         let types = types(service, method);
         let handler = move |State(api), request: Request| respond(api, method, types, request);
-        for path in paths {
-            router = router.route(&format!("/v3/{path}"), post(handler.clone()));
+        for path in paths.iter().flat_map(|path| PREFIXES.map(|prefix| format!("{prefix}{path}"))) {
+            router = router.route(&path, post(handler.clone()));
         }
     }
     let router = router.route("/health", get(health)).route("/readyz", get(ready));
@@ -51,11 +55,14 @@ fn types(service: &str, method: Method) -> MethodDescriptor {
 async fn respond(api: Arc<Api>, method: Method, types: MethodDescriptor, request: Request) -> Response {
     let responded = async {
         let (head, body) = request.into_parts();
-        let (body, _part) = api.read(method, body).await?;
-        let mut requests = requests(&types, &body)?;
+        let (body, part) = api.read(method, body).await?;
+        let requests = requests(&types, &body)?;
+        drop(body);
         if !method.is_streamed() {
-            let response = api.call(method, &head, requests.drain(..).next().unwrap_or_default()).await?;
-            return Ok(document(StatusCode::OK, text(&types, &response)));
+            let request = requests.into_iter().next().unwrap_or_default();
+            let (response, claim) = api.call(method, &head, request, part).await?;
+            let text = aside(response.len(), || text(&types, &response));
+            return Ok(document(StatusCode::OK, Pieces::body(claim.hold(text.into_bytes()))));
         }
         let lines = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?.map(move |response| {
             Ok::<_, Infallible>(match response {
@@ -74,8 +81,9 @@ async fn version() -> Response {
 }
 
 async fn health(State(api): State<Arc<Api>>) -> Response {
+    let before = api.store.activity();
     let answer = timeout(HEALTH_TIMEOUT, api.store.call::<()>(Command::Revision)).await;
-    let (code, reason) = match answer.unwrap_or_else(|_| Err(failure::no_leader())) {
+    let (code, reason) = match answer.unwrap_or_else(|_| Err(api.store.unanswered(before))) {
         Ok(_) => (StatusCode::OK, String::new()),
         Err(status) => (StatusCode::SERVICE_UNAVAILABLE, status.message().to_owned()),
     };
@@ -89,7 +97,7 @@ async fn ready(api: State<Arc<Api>>) -> Response {
 
 /// Clients try other versions of the API, and need "not found" for them.
 async fn not_found(uri: Uri) -> Response {
-    let is_of_api = uri.path().starts_with("/v3/");
+    let is_of_api = PREFIXES.iter().any(|prefix| uri.path().starts_with(prefix));
     refuse(&if is_of_api { failure::unimplemented(uri.path()) } else { Status::not_found("Not Found") })
 }
 

@@ -5,6 +5,7 @@ go 1.26.0
 require (
 	go.etcd.io/etcd/api/v3 v3.7.5 // etcd's messages and error texts
 	go.etcd.io/etcd/client/v3 v3.7.5 // the client of most programs that use etcd
+	go.etcd.io/etcd/server/v3 v3.7.5 // the messages of locks and elections
 	go.etcd.io/etcd/tests/v3 v3.7.4 // the traffic and validator of etcd's robustness tests
 	go.uber.org/zap v1.27.1 // etcd's packages take its loggers
 	golang.org/x/time v0.15.0 // etcd's traffic takes its rate limiter
@@ -93,7 +94,6 @@ require (
 	go.etcd.io/etcd/etcdctl/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/etcdutl/v3 v3.7.4 // indirect
 	go.etcd.io/etcd/pkg/v3 v3.7.5 // indirect
-	go.etcd.io/etcd/server/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/v3 v3.7.3 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.1 // indirect

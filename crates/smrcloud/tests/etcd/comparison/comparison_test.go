@@ -13,6 +13,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/protobuf/proto"
 
 	"etcdsuites/store"
@@ -50,6 +51,8 @@ func TestRandomRequestsGetTheRepliesOfEtcd(t *testing.T) {
 			c.watches(c.watch(), c.watch(), c.watch())
 		case c.oneIn(300):
 			c.jsonWatch()
+		case c.oneIn(80):
+			c.lockOrElection()
 		default:
 			c.send(c.request())
 		}
@@ -108,7 +111,7 @@ func (c *comparison) requireCoverage() {
 		rpctypes.ErrEmptyKey, rpctypes.ErrKeyNotFound, rpctypes.ErrValueProvided, rpctypes.ErrLeaseProvided,
 		rpctypes.ErrTooManyOps, rpctypes.ErrDuplicateKey, rpctypes.ErrInvalidSortOption, rpctypes.ErrCompacted,
 		rpctypes.ErrFutureRev, rpctypes.ErrRequestTooLarge, rpctypes.ErrLeaseNotFound, rpctypes.ErrLeaseExist,
-		rpctypes.ErrLeaseTTLTooLarge,
+		rpctypes.ErrLeaseTTLTooLarge, concurrency.ErrElectionNoLeader, concurrency.ErrElectionNotLeader,
 	} {
 		if c.errors[err.Error()] == 0 {
 			c.t.Errorf("no request made etcd answer %q", err)

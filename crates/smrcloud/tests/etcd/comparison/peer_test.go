@@ -12,6 +12,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
@@ -89,33 +91,45 @@ func (p *peer) invoke(request proto.Message) (proto.Message, error) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), store.Timeout)
 	defer cancel()
 	method, _, reply := route(request)
-	return reply, p.conn.Invoke(ctx, "/etcdserverpb."+method, request, reply)
+	return reply, p.conn.Invoke(ctx, "/"+method, request, reply)
 }
 
 func route(request proto.Message) (method, path string, reply proto.Message) {
 	switch request.(type) {
 	case *pb.RangeRequest:
-		return "KV/Range", "kv/range", &pb.RangeResponse{}
+		return "etcdserverpb.KV/Range", "kv/range", &pb.RangeResponse{}
 	case *pb.PutRequest:
-		return "KV/Put", "kv/put", &pb.PutResponse{}
+		return "etcdserverpb.KV/Put", "kv/put", &pb.PutResponse{}
 	case *pb.DeleteRangeRequest:
-		return "KV/DeleteRange", "kv/deleterange", &pb.DeleteRangeResponse{}
+		return "etcdserverpb.KV/DeleteRange", "kv/deleterange", &pb.DeleteRangeResponse{}
 	case *pb.TxnRequest:
-		return "KV/Txn", "kv/txn", &pb.TxnResponse{}
+		return "etcdserverpb.KV/Txn", "kv/txn", &pb.TxnResponse{}
 	case *pb.CompactionRequest:
-		return "KV/Compact", "kv/compaction", &pb.CompactionResponse{}
+		return "etcdserverpb.KV/Compact", "kv/compaction", &pb.CompactionResponse{}
 	case *pb.LeaseGrantRequest:
-		return "Lease/LeaseGrant", "lease/grant", &pb.LeaseGrantResponse{}
+		return "etcdserverpb.Lease/LeaseGrant", "lease/grant", &pb.LeaseGrantResponse{}
 	case *pb.LeaseRevokeRequest:
-		return "Lease/LeaseRevoke", "lease/revoke", &pb.LeaseRevokeResponse{}
+		return "etcdserverpb.Lease/LeaseRevoke", "lease/revoke", &pb.LeaseRevokeResponse{}
 	case *pb.LeaseKeepAliveRequest:
-		return "Lease/LeaseKeepAlive", "lease/keepalive", &pb.LeaseKeepAliveResponse{}
+		return "etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", &pb.LeaseKeepAliveResponse{}
 	case *pb.LeaseTimeToLiveRequest:
-		return "Lease/LeaseTimeToLive", "lease/timetolive", &pb.LeaseTimeToLiveResponse{}
+		return "etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", &pb.LeaseTimeToLiveResponse{}
 	case *pb.LeaseLeasesRequest:
-		return "Lease/LeaseLeases", "lease/leases", &pb.LeaseLeasesResponse{}
+		return "etcdserverpb.Lease/LeaseLeases", "lease/leases", &pb.LeaseLeasesResponse{}
 	case *pb.WatchRequest:
-		return "Watch/Watch", "watch", &pb.WatchResponse{}
+		return "etcdserverpb.Watch/Watch", "watch", &pb.WatchResponse{}
+	case *v3lockpb.LockRequest:
+		return "v3lockpb.Lock/Lock", "lock/lock", &v3lockpb.LockResponse{}
+	case *v3lockpb.UnlockRequest:
+		return "v3lockpb.Lock/Unlock", "lock/unlock", &v3lockpb.UnlockResponse{}
+	case *v3electionpb.CampaignRequest:
+		return "v3electionpb.Election/Campaign", "election/campaign", &v3electionpb.CampaignResponse{}
+	case *v3electionpb.ProclaimRequest:
+		return "v3electionpb.Election/Proclaim", "election/proclaim", &v3electionpb.ProclaimResponse{}
+	case *v3electionpb.LeaderRequest:
+		return "v3electionpb.Election/Leader", "election/leader", &v3electionpb.LeaderResponse{}
+	case *v3electionpb.ResignRequest:
+		return "v3electionpb.Election/Resign", "election/resign", &v3electionpb.ResignResponse{}
 	}
 	panic(fmt.Sprintf("no route for %T", request))
 }
