@@ -1,26 +1,32 @@
-//! The latest revisions, for all watchers. Pushes bring them without a slot. What a push lacks is read from
+//! The events and values for all watchers. Pushes bring them without a slot. What a push lacks is read from
 //! the history, so it does not matter where a subscription begins or ends.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use smr_etcd_store::{Changes, Command, Event, PART_BYTES, Point, STREAM};
+use futures_util::future::try_join_all;
+use smr_etcd_store::{Changes, Command, Entry, Point, Refusal, STREAM};
 use smr_wire::stream::Start;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
+use tonic::Status;
 
-use crate::store::Store;
+use crate::cache::Cache;
+use crate::drafts::DRAFTS_BYTES_MAX;
+use crate::failure;
+use crate::ring::{Batch, Ring};
+use crate::silence::{Silence, TICK};
+use crate::store::{Answer, Store};
 
-/// Most bytes of events in the ring.
-const RING_BYTES_MAX: usize = 16 << 20;
+/// Most parts of large values that are kept: 64 MiB.
+const PARTS_MAX: usize = 256;
 
-/// A watcher takes further revisions from the ring until it has so many bytes.
-const BATCH_BYTES: usize = 256 << 10;
+/// Most pages of the history that are kept for streams behind the ring. Each takes up to about 1 MiB.
+const PAGES_MAX: usize = 32;
 
-/// Time without an event after which the feed asks for the revision, and time for the answer.
+/// Time without a push after which the feed reads up to the revision that replies have named.
 const QUIET: Duration = Duration::from_secs(3);
 
 /// Pause before a new subscription.
@@ -29,77 +35,84 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(crate) struct Feeds(Mutex<Weak<Feed>>);
 
-/// Its task ends with its last stream of watchers.
+/// Its tasks end with its last stream of watchers.
 pub(crate) struct Feed {
     pub(crate) ring: watch::Sender<Ring>,
+    /// Whether the service counts as having no leader.
+    pub(crate) is_silent: watch::Sender<bool>,
     /// Makes it read up to the revision that replies have named, in case a contact withholds pushes.
     pub(crate) hurry: Arc<Notify>,
-    _task: JoinSet<()>,
-}
-
-/// All events of the revisions from `first` to before `next`.
-#[derive(Default)]
-pub(crate) struct Ring {
-    first: i64,
-    pub(crate) next: i64,
-    events: VecDeque<Arc<Event>>,
-    bytes: usize,
-    /// Whether the service has failed to answer.
-    pub(crate) is_silent: bool,
+    pub(crate) room_for_drafts: Arc<Semaphore>,
+    store: Arc<Store>,
+    parts: Cache<(Point, u8), Vec<u8>, Status>,
+    pages: Cache<Point, Batch, Missing>,
+    tasks: JoinSet<()>,
 }
 
 impl Feeds {
     pub(crate) fn join(&self, store: &Arc<Store>) -> Arc<Feed> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.upgrade().unwrap_or_else(|| {
-            let (ring, mut task) = (watch::Sender::new(Ring::default()), JoinSet::new());
-            let hurry = Arc::new(Notify::new());
-            task.spawn(run(Arc::clone(store), ring.clone(), Arc::clone(&hurry)));
-            let feed = Arc::new(Feed { ring, hurry, _task: task });
+            let feed = Arc::new(Feed::start(store));
             *known = Arc::downgrade(&feed);
             feed
         })
     }
 }
 
-impl Ring {
-    /// Whole revisions from `first` on, and the one after them. `None` if it has dropped that one.
-    pub(crate) fn revisions(&self, first: i64) -> Option<(Vec<Arc<Event>>, i64)> {
-        let (mut events, mut bytes) = (Vec::<Arc<Event>>::new(), 0);
-        for event in self.events.range(self.events.partition_point(|event| revision(event) < first)..) {
-            if bytes >= BATCH_BYTES && events.last().is_some_and(|last| revision(last) < revision(event)) {
-                return (first >= self.first).then(|| (events, revision(event)));
-            }
-            bytes += whole_bytes(event);
-            events.push(Arc::clone(event));
-        }
-        (first >= self.first).then_some((events, self.next))
+impl Feed {
+    fn start(store: &Arc<Store>) -> Feed {
+        let mut feed = Feed {
+            ring: watch::Sender::default(),
+            is_silent: watch::Sender::new(false),
+            hurry: Arc::default(),
+            room_for_drafts: Arc::new(Semaphore::new(DRAFTS_BYTES_MAX)),
+            store: Arc::clone(store),
+            parts: Cache::new(PARTS_MAX),
+            pages: Cache::new(PAGES_MAX),
+            tasks: JoinSet::new(),
+        };
+        feed.tasks.spawn(run(Arc::clone(store), feed.ring.clone(), Arc::clone(&feed.hurry)));
+        feed.tasks.spawn(detect_silence(Arc::clone(store), feed.is_silent.clone()));
+        feed
     }
 
-    fn add(&mut self, events: Vec<Event>, next: i64) {
-        self.bytes += events.iter().map(stored_bytes).sum::<usize>();
-        self.events.extend(events.into_iter().map(Arc::new));
-        (self.next, self.is_silent) = (next, false);
-        while self.bytes > RING_BYTES_MAX
-            && let Some(oldest) = self.events.pop_front()
-        {
-            (self.first, self.bytes) = (revision(&oldest) + 1, self.bytes - stored_bytes(&oldest));
+    /// A page of the history. The store must have passed `from`, or an empty page would be kept.
+    pub(crate) async fn page(&self, from: Point) -> Result<Arc<Batch>, Missing> {
+        let store = Arc::clone(&self.store);
+        let fetch = async move {
+            let Changes { events, next, .. } = changes(&store, from).await?;
+            Ok(Batch { events: events.into_iter().map(Arc::new).collect(), next })
+        };
+        self.pages.get(from, Box::pin(fetch)).await
+    }
+
+    /// Replaces the parts of an entry by its value.
+    pub(crate) async fn fill(&self, entry: &mut Entry) -> Result<(), Status> {
+        let point = entry.modified;
+        let parts = (0..std::mem::take(&mut entry.parts)).map(|index| {
+            let store = Arc::clone(&self.store);
+            self.parts.get((point, index), async move { store.fetch(Command::Part(point, index)).await })
+        });
+        for part in try_join_all(parts).await? {
+            entry.value.extend_from_slice(&part);
         }
+        Ok(())
     }
 }
 
-pub(crate) fn revision(event: &Event) -> i64 {
-    event.entry.modified.revision
+/// The reason why the history has given no page.
+#[derive(Clone)]
+pub(crate) enum Missing {
+    /// With the revision of the compaction.
+    Compacted(i64),
+    Failed(Status),
 }
 
-/// With its large values, at most.
-pub(crate) fn whole_bytes(event: &Event) -> usize {
-    let parts = usize::from(event.entry.parts) + event.previous.as_ref().map_or(0, |it| it.parts.into());
-    stored_bytes(event) + parts * PART_BYTES
-}
-
-fn stored_bytes(event: &Event) -> usize {
-    size_of::<Event>() + smr_wire::encoded_len(event)
+impl From<Status> for Missing {
+    fn from(status: Status) -> Missing {
+        Missing::Failed(status)
+    }
 }
 
 async fn run(store: Arc<Store>, ring: watch::Sender<Ring>, hurry: Arc<Notify>) {
@@ -110,27 +123,23 @@ async fn run(store: Arc<Store>, ring: watch::Sender<Ring>, hurry: Arc<Notify>) {
 }
 
 async fn follow(store: &Store, ring: &watch::Sender<Ring>, hurry: &Notify) -> Option<Infallible> {
-    let mut events = heard(ring, store.gateway.streams().subscribe(STREAM, Start::Newest)).await.ok()?;
+    let mut events = store.gateway.streams().subscribe(STREAM, Start::Newest).await.ok()?;
+    let mut last = store.probe().await?;
     loop {
-        let ((), last) = heard(ring, store.call(Command::Revision)).await.ok()?;
         catch_up(store, ring, last).await?;
-        let mut due = Instant::now() + QUIET;
-        loop {
-            let event = tokio::select! {
-                event = timeout_at(due, events.next()) => event,
-                () = hurry.notified() => {
-                    catch_up(store, ring, store.revision()).await?;
-                    continue;
-                }
-            };
-            let Ok(event) = event else { break };
-            due = Instant::now() + QUIET;
-            let Changes { from, next, events } = Changes::of_event(&event.ok()?.record.value?)?;
-            if from.revision == ring.borrow().next && next == Point::before(from.revision + 1) {
-                ring.send_modify(|ring| ring.add(events, next.revision));
-            } else {
-                catch_up(store, ring, from.revision).await?;
-            }
+        let event = tokio::select! {
+            event = timeout(QUIET, events.next()) => event.ok(),
+            () = hurry.notified() => None,
+        };
+        let Some(event) = event else {
+            last = store.revision();
+            continue;
+        };
+        let pushed = Changes::of_event(&event.ok()?.record.value?)?;
+        store.note_answer();
+        last = pushed.from.revision;
+        if pushed.from == ring.borrow().next {
+            ring.send_modify(|ring| ring.add(pushed));
         }
     }
 }
@@ -139,29 +148,39 @@ async fn follow(store: &Store, ring: &watch::Sender<Ring>, hurry: &Notify) -> Op
 async fn catch_up(store: &Store, ring: &watch::Sender<Ring>, last: i64) -> Option<()> {
     loop {
         let next = ring.borrow().next;
-        if next > last {
+        if next.revision > last {
             return Some(());
         }
-        match if next > 0 { heard(ring, store.revisions(next)).await.ok()?.ok() } else { None } {
-            Some((events, next)) => ring.send_modify(|ring| ring.add(events, next)),
-            None => _ = ring.send_replace(Ring { first: last + 1, next: last + 1, ..Ring::default() }),
+        match if next.revision > 0 { Some(changes(store, next).await) } else { None } {
+            Some(Ok(page)) if page.next > next => ring.send_modify(|ring| ring.add(page)),
+            None | Some(Err(Missing::Compacted(_))) => {
+                ring.send_replace(Ring::at(Point::before(last + 1)));
+            }
+            Some(_) => return None,
         }
     }
 }
 
-/// Notes in the ring whether an answer is overdue.
-async fn heard<T, E>(ring: &watch::Sender<Ring>, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-    let note = |is_silent| {
-        ring.send_if_modified(|ring| std::mem::replace(&mut ring.is_silent, is_silent) != is_silent)
-    };
-    let mut call = std::pin::pin!(call);
-    let result = match timeout(QUIET, &mut call).await {
-        Ok(result) => result,
-        Err(_) => {
-            note(true);
-            call.await
+async fn changes(store: &Store, from: Point) -> Result<Changes, Missing> {
+    let Answer { compacted, result, .. } = store.ask(Command::Changes(from)).await?;
+    result.map_err(|refusal| match refusal {
+        Refusal::Compacted => Missing::Compacted(compacted),
+        other => failure::refused(other).into(),
+    })
+}
+
+async fn detect_silence(store: Arc<Store>, is_silent: watch::Sender<bool>) {
+    let (mut silence, mut probe) = (Silence::default(), JoinSet::new());
+    loop {
+        sleep(TICK).await;
+        silence.tick(store.activity());
+        is_silent.send_if_modified(|is| std::mem::replace(is, silence.is_outage()) != *is);
+        probe.try_join_next();
+        if !silence.needs_probe() {
+            probe.abort_all();
+        } else if probe.is_empty() {
+            let store = Arc::clone(&store);
+            probe.spawn(async move { store.probe().await });
         }
-    };
-    note(result.is_err());
-    result
+    }
 }

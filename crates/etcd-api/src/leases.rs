@@ -1,14 +1,25 @@
 //! The methods of leases. Only a revocation fails for a lease that does not exist.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
+use prost::Message;
 use smr_etcd_store::{Command, Leased, Page, Refusal, Terms};
 use smr_proto::etcd::{
     LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
+use tokio::task::JoinHandle;
 use tonic::Status;
 
 use crate::failure;
-use crate::store::{Answer, Store};
+use crate::store::{Answer, RENEWALS_MAX, Store};
+
+/// Most leases of a stream that wait for their renewal. Further requests are not read.
+const WAITING_MAX: usize = 1 << 16;
 
 pub(crate) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<LeaseResponse, Status> {
     let terms = Terms { id: request.id, ttl_s: request.ttl, margin_ms: store.margin_ms() };
@@ -16,10 +27,16 @@ pub(crate) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<L
     Ok(LeaseResponse { header: store.header(revision), id, ttl: ttl_s })
 }
 
-pub(crate) async fn keep_alive(store: &Store, LeaseId { id }: LeaseId) -> Result<LeaseResponse, Status> {
-    let (terms, revision) =
-        found::<Terms>(store.ask(Command::Renew { id, margin_ms: store.margin_ms() }).await?)?;
-    Ok(LeaseResponse { header: store.header(revision), id, ttl: terms.map_or(0, |terms| terms.ttl_s) })
+/// A client renews all its leases on one stream.
+pub(crate) fn keep_alive(
+    store: Arc<Store>,
+    requests: BoxStream<'static, Result<Bytes, Status>>,
+) -> BoxStream<'static, Result<Vec<u8>, Status>> {
+    let renewals =
+        Renewals { store, requests, end: None, waiting: Waiting::default(), running: VecDeque::new() };
+    let next = |mut it: Renewals| async { Ok::<_, Status>(it.next().await?.map(|renewed| (renewed, it))) };
+    let repeat = |(response, count)| stream::iter(std::iter::repeat_n(response, count).map(Ok));
+    stream::try_unfold(renewals, next).map_ok(repeat).try_flatten().boxed()
 }
 
 pub(crate) async fn time_to_live(
@@ -53,9 +70,103 @@ pub(crate) async fn list(store: &Store) -> Result<LeaseLeasesResponse, Status> {
     }
 }
 
+struct Renewals {
+    store: Arc<Store>,
+    requests: BoxStream<'static, Result<Bytes, Status>>,
+    /// The end of the requests. It is reported after the responses to all of them.
+    end: Option<Result<(), Status>>,
+    waiting: Waiting,
+    /// They are tasks, so a caller that does not read keeps no permit from other streams.
+    running: VecDeque<JoinHandle<Result<Renewed, Status>>>,
+}
+
+/// An encoded response, and the number of requests that it answers.
+type Renewed = (Vec<u8>, usize);
+
+impl Renewals {
+    async fn next(&mut self) -> Result<Option<Renewed>, Status> {
+        loop {
+            while self.running.len() < RENEWALS_MAX
+                && let Some((id, count)) = self.waiting.pop()
+            {
+                self.running.push_back(tokio::spawn(renew(Arc::clone(&self.store), id, count)));
+            }
+            let reads = self.end.is_none() && self.waiting.order.len() < WAITING_MAX;
+            tokio::select! {
+                biased;
+                Some(renewed) = async { Some(self.running.front_mut()?.await) } => {
+                    self.running.pop_front();
+                    return renewed.map_err(|_| failure::stopped())?.map(Some);
+                }
+                request = self.requests.next(), if reads => self.on_request(request),
+                else => return self.end.take().transpose().map(|_| None),
+            }
+        }
+    }
+
+    fn on_request(&mut self, request: Option<Result<Bytes, Status>>) {
+        let decode = |bytes| LeaseId::decode(bytes).map_err(|it| Status::invalid_argument(it.to_string()));
+        match request.map(|bytes| decode(bytes?)).transpose() {
+            Ok(Some(LeaseId { id })) => self.waiting.push(id),
+            end => self.end = Some(end.map(drop)),
+        }
+    }
+}
+
+impl Drop for Renewals {
+    fn drop(&mut self) {
+        self.running.iter().for_each(JoinHandle::abort);
+    }
+}
+
+/// Renewals that have not begun. Go's client repeats each unanswered one twice a second, so a backlog would
+/// multiply itself. One renewal therefore answers all requests for its lease that came before its start.
+#[derive(Default)]
+struct Waiting {
+    order: VecDeque<i64>,
+    counts: BTreeMap<i64, usize>,
+}
+
+impl Waiting {
+    fn push(&mut self, id: i64) {
+        let count = self.counts.entry(id).or_default();
+        self.order.extend((*count == 0).then_some(id));
+        *count += 1;
+    }
+
+    fn pop(&mut self) -> Option<(i64, usize)> {
+        self.counts.remove_entry(&self.order.pop_front()?)
+    }
+}
+
+async fn renew(store: Arc<Store>, id: i64, count: usize) -> Result<Renewed, Status> {
+    let _permit = store.renewals.acquire().await;
+    // The box keeps a task small while it waits for its permit.
+    let answer = Box::pin(store.ask(Command::Renew { id, margin_ms: store.margin_ms() })).await?;
+    let (terms, revision) = found::<Terms>(answer)?;
+    let ttl = terms.map_or(0, |terms| terms.ttl_s);
+    Ok((LeaseResponse { header: store.header(revision), id, ttl }.encode_to_vec(), count))
+}
+
 fn found<T>(Answer { revision, result, .. }: Answer<T>) -> Result<(Option<T>, i64), Status> {
     match result {
         Err(Refusal::LeaseNotFound) => Ok((None, revision)),
         other => Ok((Some(other.map_err(failure::refused)?), revision)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_renewal_answers_only_the_requests_from_before_its_start() {
+        let mut waiting = Waiting::default();
+        for id in [7, 3, 7] {
+            waiting.push(id);
+        }
+        assert_eq!(waiting.pop(), Some((7, 2)));
+        waiting.push(7);
+        assert_eq!([waiting.pop(), waiting.pop(), waiting.pop()], [Some((3, 1)), Some((7, 1)), None]);
     }
 }

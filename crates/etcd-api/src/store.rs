@@ -2,21 +2,23 @@
 //! pieces, and fetches the rest of the others.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use borsh::BorshDeserialize;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use smr_crypto::Digest;
-use smr_etcd_store::{Changes, Command, Entry, Event, Listing, Point, Range, Refusal, Reply, SKEW_MAX_MS};
-use smr_gateway::{Call, Code, DEADLINE, Gateway};
+use smr_etcd_store::{Command, Entry, Op, Range, Refusal, Reply, SKEW_MAX_MS};
+use smr_gateway::{Call, Code, DEADLINE, Gateway, Lane};
 use smr_proto::etcd::{Header, KeyValue};
-use smr_wire::client::ProofKind;
+use smr_wire::client::{ProofKind, SESSION_WINDOW_MAX};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use crate::failure;
+use crate::silence::Activity;
 
 /// What an upload needs besides its piece, in bytes.
 const UPLOAD_BYTES: usize = 64;
@@ -27,12 +29,20 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Most large values of one reply that are fetched at once.
 const FETCHES_MAX: usize = 8;
 
+/// Most renewals of leases in progress. They fill one of the four sessions that all commands share.
+pub(crate) const RENEWALS_MAX: usize = SESSION_WINDOW_MAX as usize;
+
 pub(crate) struct Store {
     pub(crate) gateway: Arc<Gateway>,
     /// Of the cluster, and of its only member.
     pub(crate) id: u64,
     /// The highest revision that a reply has named.
     revision: AtomicI64,
+    /// The number of replies and pushes.
+    answers: AtomicU64,
+    /// Each call that may delete any number of keys holds a reference.
+    deletions: Arc<()>,
+    pub(crate) renewals: Semaphore,
 }
 
 /// A [`Reply`] with the type of its result.
@@ -46,7 +56,14 @@ impl Store {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Store {
         let digest = Digest::of_value("SMRCLOUD-ETCD-ID", &gateway.descriptor().service);
         let id = u64::from_be_bytes(*digest.0.first_chunk().expect("a digest is longer"));
-        Store { gateway, id, revision: AtomicI64::new(0) }
+        Store {
+            gateway,
+            id,
+            revision: AtomicI64::new(0),
+            answers: AtomicU64::new(0),
+            deletions: Arc::default(),
+            renewals: Semaphore::new(RENEWALS_MAX),
+        }
     }
 
     /// The term never changes, since a client may take a lower one for that of a stale member.
@@ -56,6 +73,27 @@ impl Store {
 
     pub(crate) fn revision(&self) -> i64 {
         self.revision.load(Relaxed)
+    }
+
+    pub(crate) fn activity(&self) -> Activity {
+        Activity { answers: self.answers.load(Relaxed), is_deleting: Arc::strong_count(&self.deletions) > 1 }
+    }
+
+    /// The failure of a call that has waited in vain since `before`.
+    pub(crate) fn unanswered(&self, before: Activity) -> Status {
+        let has_leader = before.is_deleting || self.activity().answers > before.answers;
+        if has_leader { failure::timed_out() } else { failure::no_leader() }
+    }
+
+    pub(crate) fn note_answer(&self) {
+        self.answers.fetch_add(1, Relaxed);
+    }
+
+    /// Asks for the revision in the session of the streams, where no caller's command takes its place.
+    pub(crate) async fn probe(&self) -> Option<i64> {
+        let answer = self.gateway.streams().call(Command::Revision.encode()).await.ok()?;
+        let Reply { revision, result, .. } = self.receive(&answer.outcome).ok()?;
+        result.is_ok().then_some(revision)
     }
 
     /// A faulty primary can date a renewal back by the largest skew, and an expiry forward.
@@ -72,32 +110,18 @@ impl Store {
 
     pub(crate) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
         let (mut bytes, mut only_reads) = (command.encode(), command.only_reads());
+        let _deletion = may_delete_many(&command).then(|| Arc::clone(&self.deletions));
+        let lane = lane(&command);
         drop(command);
         if !self.gateway.takes(bytes.len()).await {
             (bytes, only_reads) = (self.upload(&bytes).await?.encode(), false);
         }
-        let Reply { revision, compacted, result } = self.send(bytes, only_reads).await?;
+        let Reply { revision, compacted, result } = self.send(lane, bytes, only_reads).await?;
         let result = match result {
             Ok(bytes) => Ok(borsh::from_slice(&bytes).map_err(|_| failure::other_application())?),
             Err(refusal) => Err(refusal),
         };
         Ok(Answer { revision, compacted, result })
-    }
-
-    /// All entries of `range`, whose first ones are in `listing`.
-    pub(crate) async fn complete(&self, mut range: Range, listing: Listing) -> Result<Vec<Entry>, Status> {
-        let (at, mut page, mut entries) = (listing.at, listing.entries, Vec::new());
-        loop {
-            range.limit -= page.items.len() as u64;
-            if let Some(last) = page.items.last() {
-                range.span.key = [&last.key[..], &[0]].concat();
-            }
-            entries.extend(page.items);
-            if !page.is_cut {
-                return Ok(entries);
-            }
-            page = self.fetch::<Listing>(Command::Rest { range: range.clone(), at }).await?.entries;
-        }
     }
 
     pub(crate) async fn key_values(&self, mut entries: Vec<Entry>) -> Result<Vec<KeyValue>, Status> {
@@ -114,25 +138,6 @@ impl Store {
         Ok(entries.into_iter().map(key_value).collect())
     }
 
-    /// The events of one or more whole revisions, and the revision after them. `Err` inside has the
-    /// compacted revision, if they are gone.
-    pub(crate) async fn revisions(&self, first: i64) -> Result<Result<(Vec<Event>, i64), i64>, Status> {
-        let (mut from, mut events) = (Point::before(first), Vec::new());
-        loop {
-            let Answer { compacted, result, .. } = self.ask::<Changes>(Command::Changes(from)).await?;
-            let changes = match result {
-                Err(Refusal::Compacted) => return Ok(Err(compacted)),
-                other => other.map_err(failure::refused)?,
-            };
-            events.extend(changes.events);
-            from = changes.next;
-            if from.revision > first || from.index == 0 {
-                events.retain(|event| event.entry.modified.revision < from.revision);
-                return Ok(Ok((events, from.revision)));
-            }
-        }
-    }
-
     async fn fill(&self, entry: &mut Entry) -> Result<(), Status> {
         let parts = (0..entry.parts).map(|index| self.fetch::<Vec<u8>>(Command::Part(entry.modified, index)));
         entry.value = try_join_all(parts).await?.concat();
@@ -140,7 +145,7 @@ impl Store {
     }
 
     /// A part of a reply. Its request has had its effect, so no failure may say otherwise.
-    async fn fetch<T: BorshDeserialize>(&self, command: Command) -> Result<T, Status> {
+    pub(crate) async fn fetch<T: BorshDeserialize>(&self, command: Command) -> Result<T, Status> {
         self.call(command).await.map(|(result, _)| result).map_err(|_| failure::timed_out())
     }
 
@@ -153,33 +158,59 @@ impl Store {
         let count = u16::try_from(pieces.len()).map_err(|_| failure::too_large())?;
         for (index, piece) in (0..count).zip(pieces) {
             let upload = Command::Upload { id, index, bytes: piece.to_vec() };
-            self.send(upload.encode(), false).await?.result.map_err(failure::refused)?;
+            self.send(Lane::OfVerb, upload.encode(), false).await?.result.map_err(failure::refused)?;
         }
         Ok(Command::Join { id })
     }
 
     /// The reply to a read is lost if its slot has too many large ones, or if it is too large for its
     /// session.
-    async fn send(&self, bytes: Vec<u8>, only_reads: bool) -> Result<Reply, Status> {
-        let end = Instant::now() + DEADLINE;
+    async fn send(&self, lane: Lane, bytes: Vec<u8>, only_reads: bool) -> Result<Reply, Status> {
+        let (end, before) = (Instant::now() + DEADLINE, self.activity());
         loop {
             let (command, deadline) = (smr_gateway::Command::Bytes(bytes.clone()), end - Instant::now());
-            let error =
-                match self.gateway.call(Call { command, key: None, deadline, wants_proof: false }).await {
-                    Ok(answer) if answer.refused => return Err(failure::of_text(&answer.reply)),
-                    Ok(answer) => {
-                        let reply: Reply =
-                            borsh::from_slice(&answer.reply).map_err(|_| failure::other_application())?;
-                        self.revision.fetch_max(reply.revision, Relaxed);
-                        return Ok(reply);
-                    }
-                    Err(error) => error,
-                };
+            let error = match self
+                .gateway
+                .call_in(lane, Call { command, key: None, deadline, wants_proof: false })
+                .await
+            {
+                Ok(answer) if answer.refused => return Err(failure::of_text(&answer.reply)),
+                Ok(answer) => return self.receive(&answer.reply),
+                Err(error) => error,
+            };
             let is_lost = only_reads && matches!(error.code, Code::Fault | Code::Unknown);
             if !(is_lost || error.code == Code::Busy) || Instant::now() + 2 * PAUSE > end {
-                return Err(failure::of_call(&error));
+                let is_busy = error.code == Code::Busy;
+                return Err(if is_busy { self.unanswered(before) } else { failure::of_call(&error) });
             }
             sleep(PAUSE).await;
         }
     }
+
+    fn receive(&self, reply: &[u8]) -> Result<Reply, Status> {
+        let reply: Reply = borsh::from_slice(reply).map_err(|_| failure::other_application())?;
+        self.revision.fetch_max(reply.revision, Relaxed);
+        self.note_answer();
+        Ok(reply)
+    }
+}
+
+fn may_delete_many(command: &Command) -> bool {
+    match command {
+        Command::Txn(ops) => ops.iter().any(|op| matches!(op, Op::Delete(it) if !it.span.end.is_empty())),
+        other => matches!(other, Command::Revoke(_)),
+    }
+}
+
+/// Reads of many keys and of large values have sessions of their own, so no renewal waits behind them.
+fn lane(command: &Command) -> Lane {
+    let is_list = |range: &Range| !range.span.end.is_empty();
+    let is_bulk = match command {
+        Command::Range(range) | Command::Rest { range, .. } => is_list(range),
+        Command::Txn(ops) => {
+            command.only_reads() && ops.iter().any(|op| matches!(op, Op::Range(it) if is_list(it)))
+        }
+        _ => matches!(command, Command::Part(..)),
+    };
+    if is_bulk { Lane::Bulk } else { Lane::OfVerb }
 }

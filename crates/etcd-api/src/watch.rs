@@ -1,13 +1,13 @@
 //! One stream of watchers: the loop around [`Watchers`]. It runs only while its caller reads, so a slow
-//! caller costs no memory. That caller later reads from the history what the feed has dropped.
+//! caller costs no further memory. That caller later reads from the history what the feed has dropped.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::try_join_all;
 use futures_util::stream::{self, Fuse};
-use futures_util::{StreamExt, TryStreamExt};
-use prost::Message;
 use smr_etcd_store::Command;
 use smr_proto::etcd::event::Kind;
 use smr_proto::etcd::watch_request::Request;
@@ -15,9 +15,11 @@ use smr_proto::etcd::{Event, WatchRequest, WatchResponse};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::Status;
 
+use crate::drafts::Drafts;
 use crate::failure;
-use crate::feed::{Feed, Ring, revision};
+use crate::feed::{Feed, Missing};
 use crate::methods::{Messages, decode};
+use crate::ring::{Ring, revision};
 use crate::store::{Answer, Store};
 use crate::watchers::{Group, Outgoing, Watchers};
 
@@ -35,17 +37,19 @@ pub(crate) fn responses(
 ) -> Messages<Vec<u8>> {
     let mut ticks = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let watch = Watch { store, feed, requests: requests.fuse(), watchers: Watchers::default(), ticks };
+    let drafts = Drafts::new(Arc::clone(&feed.room_for_drafts));
+    let watch =
+        Watch { store, feed, requests: requests.fuse(), watchers: Watchers::default(), drafts, ticks };
     let next = move |mut watch: Watch| async move {
-        let mut ring = watch.feed.ring.subscribe();
+        let mut is_silent = watch.feed.is_silent.subscribe();
         let response = tokio::select! {
             biased;
             response = watch.next() => response?,
-            _ = ring.wait_for(|ring| ring.is_silent), if needs_leader => return Err(failure::no_leader()),
+            _ = is_silent.wait_for(|is| *is), if needs_leader => return Err(failure::no_leader()),
         };
         Ok(Some((response, watch)))
     };
-    stream::try_unfold(watch, next).map_ok(|response| response.encode_to_vec()).boxed()
+    stream::try_unfold(watch, next).boxed()
 }
 
 struct Watch {
@@ -53,14 +57,19 @@ struct Watch {
     feed: Arc<Feed>,
     requests: Fuse<Messages<Bytes>>,
     watchers: Watchers,
+    drafts: Drafts,
     ticks: Interval,
 }
 
 impl Watch {
-    async fn next(&mut self) -> Result<WatchResponse, Status> {
+    async fn next(&mut self) -> Result<Vec<u8>, Status> {
         loop {
+            if let Some(response) = self.drafts.pop() {
+                return Ok(response);
+            }
             if let Some(outgoing) = self.watchers.pop() {
-                return response(&self.store, outgoing).await;
+                self.draft(outgoing).await?;
+                continue;
             }
             let (needed, mut ring) =
                 (GROUPS.map(|group| self.watchers.needs(group)), self.feed.ring.subscribe());
@@ -98,31 +107,48 @@ impl Watch {
             let Some(first) = self.watchers.needs(group).filter(|it| *it < ring.borrow().next) else {
                 continue;
             };
-            let recent = ring.borrow().revisions(first);
+            let recent = ring.borrow().read(first, |keys| self.watchers.wants(keys));
             let found = match recent {
-                Some(recent) => Ok(recent),
-                None => self
-                    .store
-                    .revisions(first)
-                    .await?
-                    .map(|(events, next)| (events.into_iter().map(Arc::new).collect(), next)),
+                Ok(batch) => Ok(Arc::new(batch)),
+                Err(from) => self.feed.page(from).await,
             };
             match found {
-                Ok((events, next)) => self.watchers.deliver(group, &events, next),
-                Err(compacted) => self.watchers.lose(group, compacted),
+                Ok(batch) => {
+                    let seen = batch.events.partition_point(|event| event.entry.modified < first);
+                    self.watchers.deliver(group, &batch.events[seen..], batch.next);
+                }
+                Err(Missing::Compacted(compacted)) => self.watchers.lose(group, compacted),
+                Err(Missing::Failed(status)) => return Err(status),
             }
+        }
+        Ok(())
+    }
+
+    async fn draft(&mut self, outgoing: Outgoing) -> Result<(), Status> {
+        let (id, bytes_max) = (outgoing.response.watch_id, outgoing.bytes_max);
+        let last = outgoing.events.last().map_or(0, |event| revision(event));
+        let response = response(&self.store, &self.feed, outgoing).await?;
+        let is_fragment = response.fragment;
+        if self.drafts.push(response, bytes_max).is_err() {
+            self.watchers.abandon(id, last);
+        }
+        if is_fragment {
+            // Otherwise a large revision would occupy a thread of the runtime.
+            tokio::task::yield_now().await;
         }
         Ok(())
     }
 }
 
-async fn response(store: &Store, outgoing: Outgoing) -> Result<WatchResponse, Status> {
-    let Outgoing { response, revision: own, events, previous_from } = outgoing;
+async fn response(store: &Store, feed: &Feed, outgoing: Outgoing) -> Result<WatchResponse, Status> {
+    let Outgoing { response, revision: own, events, previous_from, .. } = outgoing;
     let previous = Vec::from_iter(
         events.iter().map(|event| event.previous.as_ref().filter(|_| revision(event) >= previous_from)),
     );
     let mut entries = Vec::from_iter(events.iter().map(|event| event.entry.clone()));
     entries.extend(previous.iter().flatten().copied().cloned());
+    let large = Vec::from_iter(entries.iter_mut().filter(|it| it.parts > 0).map(|it| feed.fill(it)));
+    try_join_all(large).await?;
     let mut kvs = store.key_values(entries).await?;
     let mut prev_kvs = kvs.split_off(events.len()).into_iter();
     let event = |(kv, previous): (smr_proto::etcd::KeyValue, Option<_>)| Event {

@@ -3,16 +3,18 @@
 //! Current watchers share one position in the history. A watcher that begins before it lags, and joins them
 //! when it has caught up. Progress is reported only for current watchers, and in the same queue as events, so
 //! it never overtakes one.
+//!
+//! A position may lie within a revision. Its events leave as fragments, which `drafts` joins.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use smr_etcd_store::{Event, Span};
+use smr_etcd_store::{Event, Point, Span};
 use smr_proto::etcd::watch_create_request::Filter;
 use smr_proto::etcd::{WatchCreateRequest, WatchResponse};
 
 use crate::failure::COMPACTED;
-use crate::feed::{revision, whole_bytes};
+use crate::ring::{Keys, revision, whole_bytes};
 
 /// The id in responses that belong to no watcher.
 const NO_ID: i64 = -1;
@@ -36,8 +38,10 @@ pub(crate) struct Watchers {
     /// Watchers that a compaction has ended. Their ids are taken until the caller cancels them.
     ended: BTreeSet<i64>,
     free_id: i64,
-    /// The revision that current watchers get next.
-    next: i64,
+    /// The change that current watchers get next.
+    next: Point,
+    /// The latest event of each watcher in an incomplete revision. It is kept for the last fragment.
+    held: BTreeMap<i64, Arc<Event>>,
     /// The highest revision that was delivered, or that the caller may know.
     furthest: i64,
     wants_progress: bool,
@@ -58,26 +62,35 @@ pub(crate) struct Outgoing {
     pub(crate) events: Vec<Arc<Event>>,
     /// Events from this revision on have their previous entries.
     pub(crate) previous_from: i64,
+    /// Fragments are joined up to this size.
+    pub(crate) bytes_max: usize,
 }
 
 struct Watcher {
     span: Span,
     /// Its other fields are the options.
     request: WatchCreateRequest,
-    /// It has seen or skips all earlier revisions.
-    from: i64,
+    /// It has seen or skips all earlier changes.
+    from: Point,
     previous_from: i64,
     /// Whether it has had no event since the last tick.
     is_quiet: bool,
 }
 
 impl Watchers {
-    /// The revision that a group needs next, if it has watchers.
-    pub(crate) fn needs(&self, group: Group) -> Option<i64> {
+    /// The change that a group needs next, if it has watchers.
+    pub(crate) fn needs(&self, group: Group) -> Option<Point> {
         match group {
             Group::Current => (!self.by_id.is_empty()).then_some(self.next),
             Group::Lagging => self.lagging.iter().map(|id| self.by_id[id].from).min(),
         }
+    }
+
+    /// Whether one of these keys has a watcher.
+    pub(crate) fn wants(&self, keys: &Keys) -> bool {
+        let overlaps = |span: &Span| span.contains(keys.start()) || keys.contains(&span.key);
+        self.of_keys.range::<Vec<u8>, _>(keys.start()..=keys.end()).next().is_some()
+            || self.of_ranges.iter().any(|id| overlaps(&self.by_id[id].span))
     }
 
     pub(crate) fn pop(&mut self) -> Option<Outgoing> {
@@ -105,8 +118,9 @@ impl Watchers {
         }
         self.furthest = self.furthest.max(current);
         if self.by_id.is_empty() {
-            self.next = current + 1;
+            self.next = Point::before(current + 1);
         }
+        let from = Point::before(from);
         if from < self.next {
             self.lagging.insert(id);
         }
@@ -135,7 +149,7 @@ impl Watchers {
 
     /// Reports progress to the quiet watchers that have asked for it at their creation.
     pub(crate) fn tick(&mut self) {
-        let last = self.next - 1;
+        let last = self.next.revision - 1;
         for (&watch_id, watcher) in self.by_id.iter_mut().filter(|(_, it)| it.request.progress_notify) {
             let is_current = last >= self.furthest && !self.lagging.contains(&watch_id);
             if std::mem::replace(&mut watcher.is_quiet, true) && is_current && watcher.has_begun(last) {
@@ -145,13 +159,15 @@ impl Watchers {
         }
     }
 
-    /// Takes all events from the revision that `group` needs to before `next`.
-    pub(crate) fn deliver(&mut self, group: Group, events: &[Arc<Event>], next: i64) {
+    /// Takes all events from the change that `group` needs to before `next`.
+    pub(crate) fn deliver(&mut self, group: Group, events: &[Arc<Event>], next: Point) {
         if group == Group::Current {
-            (self.next, self.furthest) = (next, self.furthest.max(next - 1));
+            (self.next, self.furthest) = (next, self.furthest.max(next.revision - 1));
         }
-        let (next, mut matched) = (next.min(self.next), BTreeMap::<i64, Vec<Arc<Event>>>::new());
-        for event in events.iter().filter(|event| revision(event) < next) {
+        let next = next.min(self.next);
+        let held = std::mem::take(&mut self.held).into_iter();
+        let mut matched = BTreeMap::from_iter(held.map(|(id, event)| (id, vec![event])));
+        for event in events.iter().filter(|event| event.entry.modified < next) {
             for id in self.of_keys.get(&event.entry.key).into_iter().flatten().chain(&self.of_ranges) {
                 if self.lagging.contains(id) == (group == Group::Lagging) && self.by_id[id].takes(event) {
                     matched.entry(*id).or_default().push(Arc::clone(event));
@@ -165,32 +181,51 @@ impl Watchers {
                 *from < self.next
             });
         }
-        for (watch_id, events) in matched {
-            let watcher = self.by_id.get_mut(&watch_id).expect("it has matched");
-            watcher.is_quiet = false;
-            self.outgoing.extend(watcher.split(events).into_iter().map(|(events, fragment)| Outgoing {
-                response: WatchResponse { watch_id, fragment, ..WatchResponse::default() },
-                revision: self.furthest,
-                events,
-                previous_from: watcher.previous_from,
-            }));
-        }
+        let mut outgoing = Vec::from_iter(matched.into_iter().flat_map(|(id, it)| self.responses(id, it)));
+        // All watchers take a large value while it is in the cache.
+        outgoing.sort_by_key(|it| it.events.first().map(|event| event.entry.modified));
+        self.outgoing.extend(outgoing);
         self.report_progress();
+    }
+
+    /// Ends a watcher for whose `revision` there is no room. "Compacted" makes its caller list again.
+    pub(crate) fn abandon(&mut self, id: i64, revision: i64) {
+        self.outgoing.retain(|it| it.response.watch_id != id);
+        let later = std::mem::take(&mut self.outgoing);
+        self.remove(id);
+        self.end(id, revision + 1);
+        self.outgoing.extend(later);
     }
 
     /// The revision that `group` needs is gone. Ends the watchers that need one below `compacted`.
     pub(crate) fn lose(&mut self, group: Group, compacted: i64) {
         let is_lost = |id: &i64| {
-            self.by_id[id].from < compacted && (group == Group::Current || self.lagging.contains(id))
+            self.by_id[id].from.revision < compacted && (group == Group::Current || self.lagging.contains(id))
         };
         for id in Vec::from_iter(self.by_id.keys().copied().filter(is_lost)) {
             self.remove(id);
             self.end(id, compacted);
         }
         if group == Group::Current {
-            self.next = compacted;
+            self.next = Point::before(compacted);
         }
         self.report_progress();
+    }
+
+    fn responses(&mut self, watch_id: i64, mut events: Vec<Arc<Event>>) -> Vec<Outgoing> {
+        let watcher = self.by_id.get_mut(&watch_id).expect("it has matched");
+        watcher.is_quiet = false;
+        let next = if self.lagging.contains(&watch_id) { watcher.from } else { self.next };
+        let mut incomplete = events.split_off(events.partition_point(|it| revision(it) < next.revision));
+        self.held.extend(incomplete.pop().map(|event| (watch_id, event)));
+        let incomplete = split(&incomplete).into_iter().map(|(events, _)| (events, true));
+        Vec::from_iter(split(&events).into_iter().chain(incomplete).map(|(events, fragment)| Outgoing {
+            response: WatchResponse { watch_id, fragment, ..WatchResponse::default() },
+            revision: self.furthest,
+            events,
+            previous_from: watcher.previous_from,
+            bytes_max: if watcher.request.fragment { RESPONSE_BYTES } else { usize::MAX },
+        }))
     }
 
     fn admit(&mut self, request: &WatchCreateRequest, span: &Span) -> Result<i64, &'static str> {
@@ -227,6 +262,7 @@ impl Watchers {
         let Some(Watcher { span, .. }) = self.by_id.remove(&id) else { return false };
         self.of_ranges.remove(&id);
         self.lagging.remove(&id);
+        self.held.remove(&id);
         self.keys_bytes -= span.key.len() + span.end.len();
         if self.of_keys.get_mut(&span.key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
             self.of_keys.remove(&span.key);
@@ -235,7 +271,7 @@ impl Watchers {
     }
 
     fn report_progress(&mut self) {
-        let last = self.next - 1;
+        let last = self.next.revision - 1;
         let are_current = self.lagging.is_empty() && last >= self.furthest;
         if self.wants_progress && are_current && self.by_id.values().all(|it| it.has_begun(last)) {
             self.wants_progress = false;
@@ -256,33 +292,34 @@ impl Watcher {
 
     fn takes(&self, event: &Event) -> bool {
         let filter = if event.entry.version > 0 { Filter::Noput } else { Filter::Nodelete };
-        revision(event) >= self.from
+        event.entry.modified >= self.from
             && self.span.contains(&event.entry.key)
             && !self.request.filters.contains(&filter.into())
     }
+}
 
-    /// The events of each response, and whether the next one continues its last revision.
-    fn split(&self, events: Vec<Arc<Event>>) -> Vec<(Vec<Arc<Event>>, bool)> {
-        let (mut responses, mut open, mut bytes) = (Vec::new(), Vec::<Arc<Event>>::new(), 0);
-        for event in events {
-            bytes += whole_bytes(&event);
-            if let Some(continues) = open.last().map(|last| revision(last) == revision(&event))
-                && bytes > RESPONSE_BYTES
-                && (self.request.fragment || !continues)
-            {
-                responses.push((std::mem::take(&mut open), continues));
-                bytes = whole_bytes(&event);
+/// The events of each response, and whether the next one continues its revision. Then it has no other one.
+fn split(events: &[Arc<Event>]) -> Vec<(Vec<Arc<Event>>, bool)> {
+    let (mut responses, mut open, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for of_revision in events.chunk_by(|one, other| revision(one) == revision(other)) {
+        for (index, event) in of_revision.iter().enumerate() {
+            let own = whole_bytes(event);
+            let needed = if index == 0 { of_revision.iter().map(|it| whole_bytes(it)).sum() } else { own };
+            if !open.is_empty() && bytes + needed > RESPONSE_BYTES {
+                responses.push((std::mem::take(&mut open), index > 0));
+                bytes = 0;
             }
-            open.push(event);
+            bytes += own;
+            open.push(Arc::clone(event));
         }
-        responses.push((open, false));
-        responses
     }
+    responses.extend((!open.is_empty()).then_some((open, false)));
+    responses
 }
 
 #[cfg(test)]
 mod tests {
-    use smr_etcd_store::{Entry, Point};
+    use smr_etcd_store::Entry;
 
     use super::*;
 
@@ -325,11 +362,11 @@ mod tests {
         watch(&mut watchers, 0, 4);
         watch(&mut watchers, 3, 4);
         watchers.request_progress(5);
-        watchers.deliver(Group::Current, &[put(5, 0)], 6);
+        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
         assert_eq!(sent(&mut watchers), ["0 [5]"]);
-        watchers.deliver(Group::Lagging, &[put(3, 0), put(5, 0), put(6, 0)], 7);
+        watchers.deliver(Group::Lagging, &[put(3, 0), put(5, 0), put(6, 0)], Point::before(7));
         assert_eq!(sent(&mut watchers), ["1 [3, 5]", "-1 at 5"]);
-        watchers.deliver(Group::Current, &[put(6, 0)], 7);
+        watchers.deliver(Group::Current, &[put(6, 0)], Point::before(7));
         assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]"]);
     }
 
@@ -338,8 +375,8 @@ mod tests {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 9, 4);
         watchers.request_progress(4);
-        watchers.deliver(Group::Current, &[put(5, 0)], 6);
-        watchers.deliver(Group::Current, &[put(9, 0)], 10);
+        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
+        watchers.deliver(Group::Current, &[put(9, 0)], Point::before(10));
         assert_eq!(sent(&mut watchers), ["0 [9]", "-1 at 9"]);
     }
 
@@ -349,7 +386,7 @@ mod tests {
         watch(&mut watchers, 0, 7);
         watch(&mut watchers, 3, 7);
         watchers.lose(Group::Lagging, 6);
-        watchers.deliver(Group::Current, &[put(8, 0)], 9);
+        watchers.deliver(Group::Current, &[put(8, 0)], Point::before(9));
         assert_eq!(sent(&mut watchers), ["1 lost 6", "0 [8]"]);
         watchers.lose(Group::Current, 12);
         assert_eq!(sent(&mut watchers), ["0 lost 12"]);
@@ -360,7 +397,45 @@ mod tests {
         let mut watchers = Watchers::default();
         watch(&mut watchers, 1, 3);
         watch(&mut watchers, 2, 3);
-        watchers.deliver(Group::Lagging, &[put(2, 3), put(2, 3), put(3, 3)], 4);
-        assert_eq!(sent(&mut watchers), ["0 [2, 2]", "0 [3]", "1 [2]+", "1 [2]", "1 [3]"]);
+        watchers.deliver(Group::Lagging, &[put(2, 3), put(2, 3), put(3, 3)], Point::before(4));
+        let is_joined = |it: &Outgoing| it.bytes_max == usize::MAX;
+        assert!(watchers.outgoing.iter().all(|it| is_joined(it) == (it.response.watch_id == 0)));
+        assert_eq!(sent(&mut watchers), ["0 [2]+", "0 [2]", "1 [2]+", "1 [2]", "0 [3]", "1 [3]"]);
+    }
+
+    #[test]
+    fn a_revision_in_pages_is_completed_also_for_a_watcher_that_joins_within_it() {
+        let (mut watchers, within) = (Watchers::default(), Point { revision: 6, index: 2 });
+        watch(&mut watchers, 0, 4);
+        watchers.deliver(Group::Current, &[put(5, 0), put(6, 0), put(6, 0)], within);
+        assert_eq!(sent(&mut watchers), ["0 [5]", "0 [6]+"]);
+        watch(&mut watchers, 6, 6);
+        watchers.request_progress(6);
+        watchers.deliver(Group::Lagging, &[put(6, 0), put(6, 0)], Point::before(7));
+        assert_eq!(sent(&mut watchers), ["1 [6]+"]);
+        watchers.deliver(Group::Current, &[], Point::before(7));
+        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]", "-1 at 6"]);
+    }
+
+    #[test]
+    fn a_watcher_without_room_ends_alone_and_before_any_progress() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 0, 4);
+        watch(&mut watchers, 0, 4);
+        watchers.request_progress(5);
+        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
+        watchers.abandon(0, 5);
+        assert_eq!(sent(&mut watchers), ["0 lost 6", "1 [5]", "-1 at 5"]);
+    }
+
+    #[test]
+    fn a_page_is_wanted_if_its_keys_overlap_those_of_a_watcher() {
+        let mut watchers = Watchers::default();
+        watch(&mut watchers, 0, 4);
+        let range = WatchCreateRequest { key: "c".into(), range_end: "f".into(), ..Default::default() };
+        watchers.create(range, 4, -1);
+        let wants = |[lowest, highest]: &[u8; 2]| watchers.wants(&(vec![*lowest]..=vec![*highest]));
+        assert_eq!([b"ac", b"ag", b"de", b"eg", b"gk", b"kz"].map(wants), [true; 6]);
+        assert_eq!([b"ab", b"fj", b"lz"].map(wants), [false; 3]);
     }
 }
