@@ -29,7 +29,7 @@ use crate::proof::Proof;
 use crate::quoted_keys::SpelledKey;
 use crate::receipts::{Receipts, receipt};
 use crate::sessions::{Ended, Sessions, Terms, suits};
-use crate::windows::{Place, SESSIONS, Windows};
+use crate::windows::{Lane, Place, SESSIONS, Windows};
 use crate::words::command_of;
 
 /// The deadline of a call that names none.
@@ -133,6 +133,14 @@ impl Gateway {
     /// # Errors
     /// The [`Code`] says whether the command may have run.
     pub async fn call(self: &Arc<Self>, call: Call) -> Result<Answer, Error> {
+        self.call_in(Lane::OfVerb, call).await
+    }
+
+    /// Like [`Gateway::call`], in the sessions of `lane`.
+    ///
+    /// # Errors
+    /// The [`Code`] says whether the command may have run.
+    pub async fn call_in(self: &Arc<Self>, lane: Lane, call: Call) -> Result<Answer, Error> {
         let Descriptor { service, service_key, ref proofs, ref name, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
             return Err(Code::Invalid
@@ -146,7 +154,7 @@ impl Gateway {
         self.check_size(command.len(), call.key).await?;
         let accepts = if call.wants_proof { Accepts::ServiceKey } else { Accepts::ReplyKeys };
         let terms = Terms { limit: call.deadline, accepts };
-        let proven = match self.begin_or_join(command, call.key, terms)? {
+        let proven = match self.begin_or_join(lane, command, call.key, terms)? {
             Accepted::Began(mut attempt) => {
                 attempt.ended().await.outcome.map_err(|failure| Error::from(&failure))
             }
@@ -230,6 +238,7 @@ impl Gateway {
     /// Finds or begins the attempt that answers a call. One lock covers both, so a key has one at a time.
     fn begin_or_join(
         self: &Arc<Self>,
+        lane: Lane,
         command: Vec<u8>,
         key: Option<SpelledKey>,
         terms: Terms,
@@ -237,7 +246,10 @@ impl Gateway {
         let keyed = key.map(|key| (key.bare, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
         let mut state = self.state();
         let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?.cloned();
-        let take_place = |state: &mut State| state.windows.take_accepting(&command, terms.accepts);
+        let take_place = |state: &mut State| match lane {
+            Lane::OfVerb => state.windows.take_accepting(&command, terms.accepts),
+            Lane::Bulk => state.windows.take_bulk(),
+        };
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
                 Some(ended) if ended.is_in_doubt() => (earlier.session, Work::Again(Box::new(ended.clone()))),

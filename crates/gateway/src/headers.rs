@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Version};
 
 use crate::error::{Code, Error};
 use crate::keys::Key;
@@ -18,7 +18,10 @@ const KEY_BYTES_MAX: usize = 255;
 /// A browser sends `Origin` with each POST. It does not with a GET to the page's own name, which the page's
 /// author can point to this machine (DNS rebinding). So a gateway that listens on loopback accepts no name
 /// but `localhost`. A request without any name, such as a probe in HTTP/1.0, comes from no browser.
-pub(crate) fn refuse_browsers(head: &Parts, listen: IpAddr) -> Result<(), Error> {
+///
+/// Names matter only on a `plain` port, since the certificate of another one lacks the page's name. There a
+/// browser speaks no HTTP/2, so gRPC may use any name.
+pub(crate) fn refuse_browsers(head: &Parts, plain: Option<IpAddr>) -> Result<(), Error> {
     if head.headers.contains_key(ORIGIN) {
         return Err(Code::Forbidden.because("web pages may not call the gateway: the request has an Origin"));
     }
@@ -28,10 +31,16 @@ pub(crate) fn refuse_browsers(head: &Parts, listen: IpAddr) -> Result<(), Error>
         host.eq_ignore_ascii_case("localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
     });
     let is_named = head.uri.authority().is_some() || head.headers.contains_key(HOST);
-    if listen.to_canonical().is_loopback() && is_named && !is_fixed {
+    let is_loopback = plain.is_some_and(|listen| listen.to_canonical().is_loopback());
+    let may_be_page = head.version != Version::HTTP_2 || !is_grpc(&head.headers);
+    if is_loopback && may_be_page && is_named && !is_fixed {
         return Err(Code::Forbidden.because("on loopback, the Host must be `localhost` or an IP address"));
     }
     Ok(())
+}
+
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+    has_type(headers, "application/grpc") || has_type(headers, "application/grpc+proto")
 }
 
 /// Whether the content has this media type, with any parameters.
@@ -65,7 +74,7 @@ mod tests {
     fn names_are_refused_on_loopback_and_origins_everywhere() {
         let passes = |headers: &[(&str, &str)]| {
             [[127, 0, 0, 1], [0; 4]]
-                .map(|listen: [u8; 4]| refuse_browsers(&head(headers), listen.into()).is_ok())
+                .map(|listen: [u8; 4]| refuse_browsers(&head(headers), Some(listen.into())).is_ok())
         };
         for host in ["localhost", "LOCALHOST:80", "127.0.0.1:8080", "[::1]:8080"] {
             assert_eq!(passes(&[("host", host)]), [true, true], "{host}");
@@ -75,6 +84,22 @@ mod tests {
         for host in ["page.example", "localhost.example", "127.0.0.1.example:80", ""] {
             assert_eq!(passes(&[("host", host)]), [false, true], "{host}");
         }
+    }
+
+    #[test]
+    fn a_name_passes_with_tls_or_grpc_but_an_origin_does_not() {
+        let passes = |header| {
+            let (mut head, plain) = (head(&[("host", "etcd.test"), header]), Some([127, 0, 0, 1].into()));
+            [(Version::HTTP_11, plain), (Version::HTTP_2, plain), (Version::HTTP_11, None)].map(
+                |(version, plain)| {
+                    head.version = version;
+                    refuse_browsers(&head, plain).is_ok()
+                },
+            )
+        };
+        assert_eq!(passes(("content-type", "application/grpc")), [false, true, true]);
+        assert_eq!(passes(("content-type", "application/json")), [false, false, true]);
+        assert_eq!(passes(("origin", "null")), [false; 3]);
     }
 
     #[test]

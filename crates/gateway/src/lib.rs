@@ -18,6 +18,7 @@
 
 mod admission;
 mod budget;
+mod certificate;
 mod commands;
 mod envelopes;
 mod error;
@@ -47,6 +48,7 @@ mod windows;
 mod words;
 
 pub use budget::Part;
+pub use certificate::Certificate;
 pub use envelopes::{Exchange, client_question};
 pub use error::{Code, Error};
 pub use feed::event_json;
@@ -54,6 +56,7 @@ pub use gateway::{Answer, Call, Command, Config, DEADLINE, Gateway};
 pub use keys::KeyLimits;
 pub use proof::Proof;
 pub use quoted_keys::{SpelledKey, unquoted};
-pub use routes::Routes;
+pub use routes::{Connection, Routes};
 pub use server::{serve, serve_routes};
+pub use windows::Lane;
 pub use words::command_of;

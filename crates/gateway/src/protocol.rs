@@ -15,12 +15,7 @@ pub(crate) enum Protocol {
 
 impl Protocol {
     pub(crate) fn of(headers: &HeaderMap) -> Protocol {
-        let is_grpc = |media| headers::has_type(headers, media);
-        if ["application/grpc", "application/grpc+proto"].into_iter().any(is_grpc) {
-            Protocol::Grpc
-        } else {
-            Protocol::Json
-        }
+        if headers::is_grpc(headers) { Protocol::Grpc } else { Protocol::Json }
     }
 
     pub(crate) fn refuse(self, error: Error) -> Response {

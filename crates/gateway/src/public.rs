@@ -37,6 +37,7 @@ pub use self::limits::{Limits, Setting};
 use self::limits::{Party, Resource};
 use self::meter::Meter;
 pub use self::sites::{Service, Sites};
+use crate::certificate::Certificate;
 use crate::envelopes::detached;
 use crate::error::Code;
 use crate::json;
@@ -48,12 +49,12 @@ use crate::unsent::Unsent;
 const IDLE: Duration = Duration::from_secs(75);
 
 const TERMS: Terms =
-    Terms { first_request: Some(Duration::from_secs(10)), head: IDLE, idle: IDLE, requests: 256 };
+    Terms { first_request: Some(Duration::from_secs(10)), head: IDLE, idle: IDLE, requests: 256, flow: None };
 
 /// Serves callers until `stop` is ready. Calls that do not end soon afterwards are answered as unknown.
 pub async fn serve(sites: Sites, entrance: Entrance, stop: impl Future<Output = ()>) {
-    let Entrance { listener, certificate, proxies, warn, .. } = entrance;
-    let (tls, _reloading) = certificate.map(|certificate| certificate.follow(warn)).unzip();
+    let Entrance { listener, certificate, proxies, .. } = entrance;
+    let (tls, _reloading) = certificate.map(Certificate::follow).unzip();
     let connections = Meter::new(sites.limits);
     let server =
         Arc::new(Server { sites, proxies, connections, tls, is_given_up: watch::Sender::new(false) });

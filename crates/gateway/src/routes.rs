@@ -17,7 +17,7 @@ use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
 
-use crate::admission::Admission;
+use crate::admission::{Admission, REQUESTS_MAX};
 use crate::budget::Budget;
 use crate::error::Code;
 use crate::gateway::Gateway;
@@ -29,6 +29,13 @@ use crate::{commands, grpc, headers, json, streams};
 /// Time for which a connection may be silent.
 pub(crate) const IDLE: Duration = Duration::from_secs(120);
 
+/// `h2` charges each unread small frame up to 256 bytes, and ends a connection whose charges exceed half its
+/// window. A full stream of 7-byte messages costs 4.5 MiB here, so flow control stops its sender long before.
+const FOR_SMALL_FRAMES: FlowControl = FlowControl { stream_bytes: 128 << 10, connection_bytes: 32 << 20 };
+
+/// Exceeds the limits of the API itself, so requests that wait cannot use up the streams of their connection.
+const STREAMS_MAX: u32 = 1 << 15;
+
 const CONSUMER: &str = "/v1/streams/{stream}/consumers/{consumer}";
 
 /// The handlers of one API, in both protocols.
@@ -36,10 +43,25 @@ pub struct Routes {
     json: TowerToHyperService<Router>,
     grpc: TowerToHyperService<Router>,
     bodies: Budget,
-    listen: IpAddr,
+    /// The address of a port without TLS.
+    plain: Option<IpAddr>,
     is_given_up: watch::Sender<bool>,
     /// Time without a new request after which a connection is closed, once its requests have ended.
     pub(crate) idle: Duration,
+    /// Most requests in progress on a connection of HTTP/2.
+    pub(crate) requests: u32,
+    pub(crate) flow: Option<FlowControl>,
+}
+
+/// The number of a caller's connection. Each request has it as an extension.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Connection(pub u64);
+
+/// The windows of HTTP/2 for requests.
+#[derive(Clone, Copy)]
+pub(crate) struct FlowControl {
+    pub(crate) stream_bytes: u32,
+    pub(crate) connection_bytes: u32,
 }
 
 impl Routes {
@@ -72,17 +94,26 @@ impl Routes {
             .merge(standard.route_layer(from_fn_with_state(admission, Admission::streamed)))
             .fallback(grpc::not_found)
             .with_state(());
-        Routes::of(gateway, json, grpc, listen, IDLE)
+        Routes {
+            bodies: gateway.bodies.clone(),
+            requests: REQUESTS_MAX,
+            flow: None,
+            ..Routes::of(json, grpc, Some(listen), IDLE)
+        }
     }
 
-    /// A connection is closed after the time `idle` without a request.
-    pub fn of(gateway: &Gateway, json: Router, grpc: Router, listen: IpAddr, idle: Duration) -> Routes {
+    /// For an API with streams of requests. It has to bound its responses, since they do not count in the
+    /// budget of its gateway. `plain` is the address of a port without TLS. A connection is closed after the
+    /// time `idle` without a request.
+    pub fn of(json: Router, grpc: Router, plain: Option<IpAddr>, idle: Duration) -> Routes {
         Routes {
             json: TowerToHyperService::new(json),
             grpc: TowerToHyperService::new(grpc),
-            bodies: gateway.bodies.clone(),
-            listen,
+            bodies: Budget::default(),
+            plain,
             idle,
+            requests: STREAMS_MAX,
+            flow: Some(FOR_SMALL_FRAMES),
             is_given_up: watch::Sender::new(false),
         }
     }
@@ -98,7 +129,7 @@ impl Routes {
     async fn respond(&self, request: Request<Incoming>, unsent: Unsent) -> Response {
         let (head, body) = request.map(ReadToEnd::new).into_parts();
         let protocol = Protocol::of(&head.headers);
-        if let Err(error) = headers::refuse_browsers(&head, self.listen) {
+        if let Err(error) = headers::refuse_browsers(&head, self.plain) {
             return protocol.refuse(error);
         }
         let router = match protocol {

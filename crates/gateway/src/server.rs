@@ -23,9 +23,9 @@ use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::admission::REQUESTS_MAX;
+use crate::certificate::Certificate;
 use crate::gateway::{DEADLINE_MAX, Gateway};
-use crate::routes::{IDLE, Routes};
+use crate::routes::{Connection, FlowControl, IDLE, Routes};
 use crate::standard::Standard;
 use crate::unsent::Unsent;
 
@@ -75,15 +75,21 @@ pub async fn serve_routes(
     gateway: &Gateway,
     routes: Routes,
     listener: TcpListener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Certificate>,
     stop: impl Future<Output = ()>,
 ) {
-    let terms = Terms { first_request: None, head: IDLE, idle: routes.idle, requests: REQUESTS_MAX };
-    let routes = Arc::new(routes);
+    let Routes { idle, requests, flow, .. } = routes;
+    let terms = Terms { first_request: None, head: IDLE, idle, requests, flow };
+    let (tls, _reloading) = tls.map(Certificate::follow).unzip();
+    let (routes, mut connections) = (Arc::new(routes), 0);
     let accept = |_| {
-        let routes = Arc::clone(&routes);
-        let handler: Handler = Box::new(move |request, unsent| Arc::clone(&routes).handle(request, unsent));
-        Some(Accepted { handler, tls: tls.clone(), terms })
+        connections += 1;
+        let (routes, connection) = (Arc::clone(&routes), Connection(connections));
+        let handler: Handler = Box::new(move |mut request, unsent| {
+            request.extensions_mut().insert(connection);
+            Arc::clone(&routes).handle(request, unsent)
+        });
+        Some(Accepted { handler, tls: tls.as_ref().map(|tls| tls.borrow().clone()), terms })
     };
     let close = async {
         routes.give_up();
@@ -113,13 +119,15 @@ pub(crate) struct Terms {
     pub(crate) idle: Duration,
     /// Most requests in progress in HTTP/2.
     pub(crate) requests: u32,
+    /// `None` for the defaults of `hyper`.
+    pub(crate) flow: Option<FlowControl>,
 }
 
 /// Serves the peers that `accept` admits until `stop`. After a time for the calls in progress, `close` has to
 /// end the remaining ones.
 pub(crate) async fn listen(
     listener: TcpListener,
-    accept: impl Fn(IpAddr) -> Option<Accepted>,
+    mut accept: impl FnMut(IpAddr) -> Option<Accepted>,
     stop: impl Future<Output = ()>,
     close: impl Future<Output = ()>,
 ) {
@@ -213,6 +221,8 @@ fn protocols(terms: Terms) -> Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .keep_alive_interval(IDLE)
         .max_header_list_size(HEAD_BYTES_MAX)
+        .initial_stream_window_size(terms.flow.map(|flow| flow.stream_bytes))
+        .initial_connection_window_size(terms.flow.map(|flow| flow.connection_bytes))
         .max_concurrent_streams(terms.requests);
     builder
 }

@@ -70,6 +70,11 @@ impl Windows {
         }
     }
 
+    /// A place in the sessions of [`Lane::Bulk`].
+    pub(crate) fn take_bulk(&mut self) -> Option<Place> {
+        self.place(Digest::of(VERB, &[b"in bulk"]), Sender::Client)
+    }
+
     /// A read with a proof or a key takes a slot. It counts as another verb, and so stays with the writes.
     pub(crate) fn take_for(&mut self, envelope: &Envelope) -> Option<Place> {
         let verb = match &envelope.content {
@@ -139,6 +144,15 @@ impl Windows {
     pub(crate) fn pending(&self) -> usize {
         self.all.iter().map(|window| window.pending.len()).sum()
     }
+}
+
+/// The commands with which a call shares its sessions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lane {
+    /// Those with the same first word.
+    OfVerb,
+    /// Those with large replies. They count as one further verb.
+    Bulk,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -258,6 +272,13 @@ mod tests {
             }
         }
         assert_eq!(windows.pending(), VERB_SESSIONS_MAX * usize::from(WINDOW));
+    }
+
+    #[test]
+    fn bulk_leaves_sessions_to_other_commands() {
+        let mut windows = Windows::default();
+        let bulk = Vec::from_iter(std::iter::from_fn(|| windows.take_bulk()).map(|place| place.session));
+        assert!(!bulk.contains(&windows.take(b"renew").unwrap().session));
     }
 
     #[test]

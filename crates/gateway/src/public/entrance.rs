@@ -2,28 +2,19 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
-use std::time::Duration;
 
 use axum::http::HeaderMap;
-use smr_crypto::Digest;
 use smr_transport::outbound::Network;
-use smr_transport::pem::{self, Credentials, Unusable};
+use smr_transport::pem::{Credentials, Unusable};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::sleep;
-use tokio_rustls::TlsAcceptor;
 
-/// Time between two looks at the files of the certificate.
-const RELOAD_EVERY: Duration = Duration::from_secs(2);
+use crate::certificate::Certificate;
 
 /// A port that tokens reach only through TLS, loopback or a proxy.
 pub struct Entrance {
     pub(super) listener: TcpListener,
     pub(super) certificate: Option<Certificate>,
     pub(super) proxies: Proxies,
-    pub(super) warn: Warn,
     address: SocketAddr,
 }
 
@@ -41,14 +32,14 @@ impl Entrance {
         if tls.is_none() && proxies.is_empty() && !address.ip().to_canonical().is_loopback() {
             return Err(BadEntrance::Plain(address));
         }
-        let certificate = tls.map(Certificate::read).transpose()?;
-        Ok(Entrance { listener, certificate, proxies: Proxies(proxies), warn: Box::new(|_| {}), address })
+        let certificate = tls.map(|own| Certificate::read(own, None)).transpose()?;
+        Ok(Entrance { listener, certificate, proxies: Proxies(proxies), address })
     }
 
     /// Calls `warn` if a changed certificate cannot be used.
     #[must_use]
     pub fn warning(self, warn: impl Fn(&str) + Send + Sync + 'static) -> Entrance {
-        Entrance { warn: Box::new(warn), ..self }
+        Entrance { certificate: self.certificate.map(|certificate| certificate.warning(warn)), ..self }
     }
 
     /// With the port that the system has chosen.
@@ -77,54 +68,6 @@ pub enum BadEntrance {
     /// The listener has failed.
     #[error("cannot read the address of the listener: {0}")]
     Listener(#[from] io::Error),
-}
-
-type Warn = Box<dyn Fn(&str) + Send + Sync>;
-
-pub(super) struct Certificate {
-    files: Credentials,
-    content: Option<Digest>,
-    acceptor: TlsAcceptor,
-}
-
-impl Certificate {
-    fn read(files: Credentials) -> Result<Certificate, Unusable> {
-        Ok(Certificate { content: content_of(&files), acceptor: acceptor_of(&files)?, files })
-    }
-
-    /// The last usable certificate, and the task that reads it.
-    pub(super) fn follow(self, warn: Warn) -> (watch::Receiver<TlsAcceptor>, JoinSet<()>) {
-        let Certificate { files, mut content, acceptor } = self;
-        let ((sender, current), mut task) = (watch::channel(acceptor), JoinSet::new());
-        task.spawn(async move {
-            loop {
-                sleep(RELOAD_EVERY).await;
-                let files = files.clone();
-                let changed = move || {
-                    Some((content_of(&files).filter(|new| Some(*new) != content)?, acceptor_of(&files)))
-                };
-                let Ok(Some((new, acceptor))) = spawn_blocking(changed).await else { continue };
-                content = Some(new);
-                match acceptor {
-                    Ok(acceptor) => drop(sender.send_replace(acceptor)),
-                    Err(why) => warn(&format!("the gateway keeps its previous certificate: {why}")),
-                }
-            }
-        });
-        (current, task)
-    }
-}
-
-/// `None` for a pipe, which can be read only once.
-fn content_of(Credentials { certificate, key }: &Credentials) -> Option<Digest> {
-    let content = || [certificate, key].map(|file| std::fs::read(file).ok());
-    (certificate.is_file() && key.is_file()).then(|| Digest::of_value("SMRCLOUD-GATEWAY-TLS", &content()))
-}
-
-fn acceptor_of(files: &Credentials) -> Result<TlsAcceptor, Unusable> {
-    let mut config = pem::server(files, None)?;
-    config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
-    Ok(Arc::new(config).into())
 }
 
 pub(super) struct Proxies(Vec<Network>);

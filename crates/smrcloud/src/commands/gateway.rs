@@ -2,19 +2,19 @@
 
 pub(crate) mod public;
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustls::ServerConfig;
 use serde::Serialize;
-use smr_gateway::{Config, KeyLimits};
+use smr_gateway::{Certificate, Config, KeyLimits};
 use smr_os::files;
 use smr_text::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
-use smr_transport::pem::{self, Credentials};
+use smr_transport::pem::Credentials;
 use smr_wire::{ClientId, ServiceId};
 use tokio::net::TcpListener;
 
@@ -34,8 +34,9 @@ pub(crate) struct Gateway {
     /// The IP address and port for callers. With port 0, the system chooses one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     listen: SocketAddr,
-    /// Serve etcd's v3 API at this IP address and port instead, for a service with `builtin = "etcd"`.
+    /// Serve etcd's v3 API at this host and port instead, for a service with `builtin = "etcd"`.
     #[arg(long, value_name = "ADDR", conflicts_with_all = ["listen", "keys_for", "keys_bytes"])]
+    #[arg(value_parser = resolve)]
     etcd: Option<SocketAddr>,
     /// Serve the web instead: only the verbs and streams with `allow`, for a service with `[web]`.
     #[arg(long, conflicts_with_all = ["keys_for", "keys_bytes", "tls_client_ca"])]
@@ -102,7 +103,7 @@ impl Gateway {
         if self.public {
             return public::run(&self, output).map(|()| ExitCode::SUCCESS);
         }
-        let (config, tls) = (self.config(self.callee()?), self.tls()?);
+        let (config, tls) = (self.config(self.callee()?), self.tls(output)?);
         let key = match &self.key {
             Some(file) => ClientKey::of(Some(file))?,
             None => key_in_home().or_else(|trouble| {
@@ -140,9 +141,10 @@ impl Gateway {
         Ok(callee)
     }
 
-    fn tls(&self) -> Result<Option<ServerConfig>, Trouble> {
-        let server = |own| pem::server(&own, self.tls_client_ca.as_deref());
-        self.credentials().map(server).transpose().map_err(Trouble::new)
+    fn tls(&self, output: Output) -> Result<Option<Certificate>, Trouble> {
+        let Some(own) = self.credentials() else { return Ok(None) };
+        let certificate = Certificate::read(own, self.tls_client_ca.clone()).map_err(Trouble::new)?;
+        Ok(Some(certificate.warning(move |text| output.warning(text))))
     }
 
     fn credentials(&self) -> Option<Credentials> {
@@ -208,6 +210,12 @@ fn key_in_home() -> Result<ClientKey, Trouble> {
         files::private_dir(home.path()).map_err(Trouble::new)?;
     }
     Ok(ClientKey::read_or_make(&home.path().join(KEY_FILE))?.0)
+}
+
+/// Prefers IPv4, so that callers of `127.0.0.1` reach a gateway on `localhost`.
+fn resolve(address: &str) -> io::Result<SocketAddr> {
+    let first = address.to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+    first.ok_or_else(|| io::Error::other("the name has no address"))
 }
 
 async fn listen(address: SocketAddr) -> Result<TcpListener, Trouble> {
