@@ -6,18 +6,20 @@ use std::sync::Arc;
 use axum::body::{Body, Bytes};
 use axum::http::header::HOST;
 use axum::http::request::Parts;
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use smr_gateway::{Code, Gateway, Part};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 
 use crate::failure;
 use crate::feed::Feeds;
-use crate::methods::{self, Messages, Method};
+use crate::locks::{Contest, Locks};
+use crate::methods::{Messages, Method, decode};
+use crate::room::{Claim, Rooms};
 use crate::store::Store;
 
-/// Most requests in progress, and most streams.
-const REQUESTS_MAX: usize = 8192;
+/// Most open streams.
+const STREAMS_MAX: usize = 8192;
 
 /// Room for the largest request in Base64.
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -27,28 +29,32 @@ pub(crate) const STREAMED_BYTES_MAX: usize = 128 << 10;
 
 pub(crate) struct Api {
     pub(crate) store: Arc<Store>,
-    feeds: Feeds,
+    feeds: Arc<Feeds>,
+    locks: Arc<Locks>,
     listen: SocketAddr,
     scheme: &'static str,
-    requests: Semaphore,
+    rooms: Arc<Rooms>,
     streams: Arc<Semaphore>,
     is_stopped: watch::Sender<bool>,
 }
 
 impl Api {
     pub(crate) fn new(gateway: Arc<Gateway>, listen: SocketAddr, scheme: &'static str) -> Api {
+        let (store, feeds) = (Arc::new(Store::new(gateway)), Arc::new(Feeds::default()));
+        let is_stopped = watch::Sender::new(false);
         Api {
-            store: Arc::new(Store::new(gateway)),
-            feeds: Feeds::default(),
+            locks: Arc::new(Locks::new(Arc::clone(&store), Arc::clone(&feeds), is_stopped.subscribe())),
+            store,
+            feeds,
             listen,
             scheme,
-            requests: Semaphore::new(REQUESTS_MAX),
-            streams: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            is_stopped: watch::Sender::new(false),
+            rooms: Rooms::new(),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            is_stopped,
         }
     }
 
-    /// Ends all streams.
+    /// Ends all streams, and all waits for locks.
     pub(crate) fn stop(&self) {
         self.is_stopped.send_replace(true);
     }
@@ -64,15 +70,31 @@ impl Api {
         })
     }
 
-    pub(crate) async fn call(&self, method: Method, head: &Parts, request: Bytes) -> Result<Vec<u8>, Status> {
+    /// The encoded response, and the claim that has to hold it in the form of its protocol.
+    pub(crate) async fn call(
+        &self,
+        method: Method,
+        head: &Parts,
+        request: Bytes,
+        body: Part,
+    ) -> Result<(Vec<u8>, Claim), Status> {
         /// As in etcd.
         const BYTES_MAX: usize = 2 << 20;
         if request.len() > BYTES_MAX {
             let text = format!("grpc: received message larger than max ({} vs. {BYTES_MAX})", request.len());
             return Err(Status::resource_exhausted(text));
         }
-        let _permit = self.requests.try_acquire().map_err(|_| failure::too_many_requests())?;
-        method.call(&self.store, request, || self.url(head)).await
+        let connection = *head.extensions.get().expect("the server numbers each connection");
+        let contest = match method {
+            Method::Lock => Contest::Lock(decode(request)?),
+            Method::Campaign => Contest::Campaign(decode(request)?),
+            _ => {
+                let mut claim = self.rooms.claim(connection).await?;
+                return Ok((method.call(&self.store, &mut claim, request, || self.url(head)).await?, claim));
+            }
+        };
+        let response = Arc::clone(&self.locks).acquire(contest, body).await?;
+        Ok((response, self.rooms.claim_in_turn(connection).await))
     }
 
     /// The responses end with the first failure.
@@ -85,12 +107,14 @@ impl Api {
         let permit =
             Arc::clone(&self.streams).try_acquire_owned().map_err(|_| failure::too_many_requests())?;
         let store = Arc::clone(&self.store);
-        let responses = if method == Method::Watch {
-            let is_true = |name| head.headers.get(name).is_some_and(|value| value == "true");
-            let needs_leader = is_true("hasleader") || is_true("grpc-metadata-hasleader");
+        let is_true = |name| head.headers.get(name).is_some_and(|value| value == "true");
+        let needs_leader = is_true("hasleader") || is_true("grpc-metadata-hasleader");
+        let responses = if method == Method::Observe {
+            self.observe(requests, needs_leader)
+        } else if method == Method::Watch {
             super::watch::responses(self.feeds.join(&store), store, requests, needs_leader)
         } else {
-            methods::keep_alive(store, requests)
+            super::leases::keep_alive(store, requests)
         };
         let state = Some((responses, self.is_stopped.subscribe(), permit));
         let next = stream::unfold(state, |state| async move {
@@ -103,6 +127,18 @@ impl Api {
             Some((response, rest))
         });
         Ok(next.boxed())
+    }
+
+    fn observe(&self, mut requests: Messages<Bytes>, needs_leader: bool) -> Messages<Vec<u8>> {
+        let (feed, store) = (self.feeds.join(&self.store), Arc::clone(&self.store));
+        let responses = async move {
+            let request = decode(requests.try_next().await?.unwrap_or_default())?;
+            Ok(super::elections::observe(Arc::clone(&store), request, move |create| {
+                let requests = stream::iter([Ok(create)]).boxed();
+                super::watch::responses(Arc::clone(&feed), Arc::clone(&store), requests, needs_leader)
+            }))
+        };
+        responses.try_flatten_stream().boxed()
     }
 
     fn url(&self, head: &Parts) -> String {

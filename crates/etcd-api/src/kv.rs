@@ -1,49 +1,102 @@
-//! Ranges, puts, deletions and transactions. The service lists entries by key; filters and other orders are
-//! applied here.
+//! Ranges, puts, deletions and transactions.
 
 use std::mem::take;
-use std::vec;
+use std::{slice, vec};
 
+use borsh::BorshDeserialize;
 use futures_util::future::BoxFuture;
 use prost::Message;
 use smr_etcd_store::{Command, Compare, Executed, Listing, Op, Put, Range, Span, Target};
 use smr_proto::etcd::compare::{Field, Operand, Relation};
-use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::response_op::Response;
 use smr_proto::etcd::{
-    self as pb, DeleteRangeRequest, DeleteRangeResponse, Header, KeyValue, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseOp, TxnResponse,
+    self as pb, DeleteRangeRequest, DeleteRangeResponse, Header, PutResponse, RangeRequest, RangeResponse,
+    RequestOp, ResponseOp, TxnResponse,
 };
 use tonic::Status;
 
+use crate::lists::{self, ranged, wanted};
+use crate::room::{Claim, Expected, aside};
 use crate::store::Store;
 use crate::{check, failure};
 
 /// A transaction can list the whole store many times. Its response ends beyond so many bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-pub(crate) async fn range(store: &Store, request: RangeRequest) -> Result<RangeResponse, Status> {
+/// Returns the encoded response. Concatenated messages merge, so each page is encoded as it arrives.
+pub(crate) async fn range(
+    store: &Store,
+    claim: Option<&mut Claim>,
+    request: RangeRequest,
+) -> Result<Vec<u8>, Status> {
     check::range(&request)?;
-    let (listing, revision) = store.call(Command::Range(wanted(&request))).await?;
-    Ok(RangeResponse { header: store.header(revision), ..ranged(store, &request, listing).await? })
+    let range = wanted(&request);
+    let limit = range.limit;
+    let size = |listing: &Listing| lists::expected(slice::from_ref(listing), limit);
+    let (listing, revision) = with_room(store, claim, Command::Range(range), size).await?;
+    let (count, mut bytes) = (listing.count.cast_signed(), Vec::new());
+    let mut append = |part: RangeResponse| {
+        let length = part.encoded_len();
+        bytes.reserve(length);
+        aside(length, || part.encode(&mut bytes)).expect("a vector grows");
+    };
+    let mut header = store.header(revision);
+    let page = |kvs| append(RangeResponse { header: header.take(), kvs, ..RangeResponse::default() });
+    let more = ranged(store, &request, listing, page).await?;
+    append(RangeResponse { more, count, ..RangeResponse::default() });
+    Ok(bytes)
 }
 
 /// Executes an operation as a transaction, and returns the encoded response.
-pub(crate) async fn write(store: &Store, mut request: Request) -> Result<Vec<u8>, Status> {
+pub(crate) async fn write(
+    store: &Store,
+    claim: Option<&mut Claim>,
+    mut request: Request,
+) -> Result<Vec<u8>, Status> {
     check::request(&request)?;
     let mut ops = Vec::new();
     flatten(&mut request, &mut ops);
-    let (Executed { branches, listings }, revision) = store.call(Command::Txn(ops)).await?;
+    let limit = |op: &Op| if let Op::Range(range) | Op::Delete(range) = op { range.limit } else { 1 };
+    let limit = ops.iter().map(limit).max().unwrap_or(0);
+    let size = |executed: &Executed| lists::expected(&executed.listings, limit);
+    let (Executed { branches, listings }, revision) =
+        with_room(store, claim, Command::Txn(ops), size).await?;
     let mut results =
         Results { store, branches: branches.into_iter(), listings: listings.into_iter(), bytes: 0 };
     let header = store.header(revision);
-    Ok(match results.respond(&request).await? {
+    let response = results.respond(&request).await?;
+    Ok(aside(response.encoded_len(), || match response {
         Response::ResponseRange(it) => RangeResponse { header, ..it }.encode_to_vec(),
         Response::ResponsePut(it) => PutResponse { header, ..it }.encode_to_vec(),
         Response::ResponseDeleteRange(it) => DeleteRangeResponse { header, ..it }.encode_to_vec(),
         Response::ResponseTxn(it) => TxnResponse { header, ..it }.encode_to_vec(),
-    })
+    }))
+}
+
+/// The result of a command, once its response has room. A read that has to wait runs again afterwards, so it
+/// keeps no page meanwhile, and no compaction overtakes it. The result of a write is small. The gateway's own
+/// commands have no claim.
+async fn with_room<T: BorshDeserialize>(
+    store: &Store,
+    claim: Option<&mut Claim>,
+    command: Command,
+    size: impl FnOnce(&T) -> Expected,
+) -> Result<(T, i64), Status> {
+    let read = command.only_reads().then(|| command.clone());
+    let (result, revision) = store.call(command).await?;
+    if let Some(claim) = claim
+        && !claim.enter(size(&result))
+    {
+        if let Some(read) = read {
+            drop(result);
+            claim.wait().await?;
+            return store.call(read).await;
+        }
+        // The write has had its effect, so no failure may say otherwise.
+        claim.wait().await.map_err(|_| failure::timed_out())?;
+    }
+    Ok((result, revision))
 }
 
 /// Appends the steps of a request, and takes its values.
@@ -101,68 +154,10 @@ fn condition(pb::Compare { result, target, key, range_end, operand }: pb::Compar
     Compare { span: Span { key, end: range_end }, target, holds_for }
 }
 
-/// One entry beyond the limit shows that there are more. Without an order, etcd applies the limit before it
-/// sorts.
-fn wanted(request: &RangeRequest) -> Range {
-    let (order, target) = (request.sort_order(), request.sort_target());
-    let is_by_key = order == SortOrder::None || (order, target) == (SortOrder::Ascend, SortTarget::Key);
-    let limit = match request.limit {
-        _ if request.count_only => 0,
-        limit @ 1.. if is_by_key && filters(request) == [0; 4] => limit.unsigned_abs() + 1,
-        _ => u64::MAX,
-    };
-    Range {
-        span: Span { key: request.key.clone(), end: request.range_end.clone() },
-        revision: request.revision,
-        limit,
-        has_values: !request.keys_only || target == SortTarget::Value,
-    }
-}
-
 fn doomed(DeleteRangeRequest { key, range_end, prev_kv }: &DeleteRangeRequest) -> Range {
     let (span, limit) =
         (Span { key: key.clone(), end: range_end.clone() }, if *prev_kv { u64::MAX } else { 0 });
     Range { span, revision: 0, limit, has_values: true }
-}
-
-fn filters(request: &RangeRequest) -> [i64; 4] {
-    [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ]
-}
-
-async fn ranged(store: &Store, request: &RangeRequest, listing: Listing) -> Result<RangeResponse, Status> {
-    let (range, header, count) = (wanted(request), nested(&listing), listing.count.cast_signed());
-    let has_leases = range.has_values;
-    let mut entries = store.complete(range, listing).await?;
-    let [min_mod, max_mod, min_create, max_create] = filters(request);
-    let within = |it: i64, min, max| (min == 0 || it >= min) && (max == 0 || it <= max);
-    entries.retain(|it| {
-        within(it.modified.revision, min_mod, max_mod) && within(it.created, min_create, max_create)
-    });
-    let mut kvs = store.key_values(entries).await?;
-    let order = |one: &KeyValue, other: &KeyValue| match request.sort_target() {
-        SortTarget::Key => one.key.cmp(&other.key),
-        SortTarget::Version => one.version.cmp(&other.version),
-        SortTarget::Create => one.create_revision.cmp(&other.create_revision),
-        SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
-        SortTarget::Value => one.value.cmp(&other.value),
-    };
-    match request.sort_order() {
-        SortOrder::Descend => kvs.sort_by(|one, other| order(other, one)),
-        SortOrder::None | SortOrder::Ascend => kvs.sort_by(order),
-    }
-    let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let more = kvs.len() > limit;
-    kvs.truncate(limit);
-    for kv in kvs.iter_mut().filter(|_| request.keys_only) {
-        // etcd answers from its index then, which has no leases.
-        (kv.value, kv.lease) = (Vec::new(), if has_leases { kv.lease } else { 0 });
-    }
-    Ok(RangeResponse { header, kvs, more, count })
 }
 
 fn nested(listing: &Listing) -> Option<Header> {
@@ -183,10 +178,12 @@ impl Results<'_> {
         Box::pin(async move {
             let store = self.store;
             let mut listing = || self.listings.next().ok_or_else(failure::other_application);
-            let before = async |range, listing| store.key_values(store.complete(range, listing).await?).await;
             Ok(match request {
                 Request::RequestRange(range) => {
-                    Response::ResponseRange(ranged(store, range, listing()?).await?)
+                    let (listing, mut kvs) = (listing()?, Vec::new());
+                    let (header, count) = (nested(&listing), listing.count.cast_signed());
+                    let more = ranged(store, range, listing, |page| kvs.extend(page)).await?;
+                    Response::ResponseRange(RangeResponse { header, kvs, more, count })
                 }
                 Request::RequestPut(put) => {
                     let (listing, span) = (listing()?, Span { key: put.key.clone(), end: Vec::new() });
@@ -194,13 +191,13 @@ impl Results<'_> {
                         (nested(&listing), Range { span, revision: 0, limit: 1, has_values: true });
                     Response::ResponsePut(PutResponse {
                         header,
-                        prev_kv: before(range, listing).await?.pop(),
+                        prev_kv: lists::all(store, range, listing).await?.pop(),
                     })
                 }
                 Request::RequestDeleteRange(delete) => {
                     let listing = listing()?;
                     let (header, deleted) = (nested(&listing), listing.count.cast_signed());
-                    let prev_kvs = before(doomed(delete), listing).await?;
+                    let prev_kvs = lists::all(store, doomed(delete), listing).await?;
                     Response::ResponseDeleteRange(DeleteRangeResponse { header, deleted, prev_kvs })
                 }
                 Request::RequestTxn(txn) => {

@@ -48,6 +48,9 @@ func startSMRCloud(t testing.TB, options Options) Store {
 	return s
 }
 
+// Gateway returns that process of a store that is no etcd.
+func Gateway(s Store) *Process { return s.(*smrcloud).gateway }
+
 func (s *smrcloud) Endpoints() []string { return []string{s.url} }
 
 func (s *smrcloud) Pids() []int { return append(s.Replicas(), s.gateway.Pid) }
