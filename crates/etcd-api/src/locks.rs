@@ -85,12 +85,11 @@ impl Locks {
         let Joined { mut header, contender, is_first, .. } = self.join(request, caller).await?;
         drop(body);
         if !is_first {
-            header = Some(self.wait(&contender, caller).await?.ok_or_else(failure::session_expired)?);
+            header = Some(self.wait(&contender, caller).await?);
         }
         Ok(LockResponse { header, key: contender.key })
     }
 
-    /// As in etcd, it also succeeds if its key was deleted during the wait.
     async fn campaign(
         &self,
         request: CampaignRequest,
@@ -119,7 +118,8 @@ impl Locks {
         queue::predecessor(&self.store, contender).await
     }
 
-    async fn wait(&self, contender: &LeaderKey, caller: &mut Caller) -> Result<Option<Header>, Status> {
+    /// Fails if the key is gone at its turn. etcd lets such a Campaign succeed, beside the next leader.
+    async fn wait(&self, contender: &LeaderKey, caller: &mut Caller) -> Result<Header, Status> {
         let mut is_stopped = self.is_stopped.clone();
         let result = tokio::select! {
             biased;
@@ -127,7 +127,7 @@ impl Locks {
             _ = is_stopped.wait_for(|is| *is) => Err(failure::stopped()),
             result = self.advance(contender) => result,
         };
-        self.or_leave(contender, result).await
+        self.or_leave(contender, result).await?.ok_or_else(failure::session_expired)
     }
 
     /// Returns when all older keys are deleted. `None` if the key of `contender` is deleted too.

@@ -89,6 +89,21 @@ func TestLocksAndElections(t *testing.T) {
 		c.requireUnknown(<-result, "mutex: session is expired")
 		c.requireUnknown(<-c.lock(c.ctx, waiter), "etcdserver: requested lease not found")
 	})
+	run("a waiter whose lease has ended does not lead", func(t *testing.T, c contest) {
+		if store.UnderTest() == "etcd" {
+			t.Skip("etcd lets it lead")
+		}
+		leader, waiter, next := c.grant(), c.grant(), c.grant()
+		store.Check(t, <-c.campaign(leader))
+		lost := c.campaign(waiter)
+		c.awaitKeys(2)
+		won := c.campaign(next)
+		c.awaitKeys(3)
+		c.revoke(waiter)
+		c.revoke(leader)
+		c.requireUnknown(<-lost, "mutex: session is expired")
+		store.Check(t, <-won)
+	})
 	run("the lease 0 is a new one of a minute", func(t *testing.T, c contest) {
 		store.Check(t, <-c.lock(c.ctx, 0))
 		kv := get(t, client, c.prefix(), clientv3.WithPrefix()).Kvs[0]
@@ -155,6 +170,15 @@ func (c contest) lock(ctx context.Context, lease int64) chan error {
 	result := make(chan error, 1)
 	go func() {
 		_, err := c.Lock(ctx, &v3lockpb.LockRequest{Name: c.name, Lease: lease})
+		result <- err
+	}()
+	return result
+}
+
+func (c contest) campaign(lease int64) chan error {
+	result := make(chan error, 1)
+	go func() {
+		_, err := c.Campaign(c.ctx, &v3electionpb.CampaignRequest{Name: c.name, Lease: lease})
 		result <- err
 	}()
 	return result
