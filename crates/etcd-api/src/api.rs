@@ -103,7 +103,7 @@ impl Api {
         method: Method,
         head: &Parts,
         requests: Messages<Bytes>,
-    ) -> Result<Messages<Vec<u8>>, Status> {
+    ) -> Result<Messages<Bytes>, Status> {
         let permit =
             Arc::clone(&self.streams).try_acquire_owned().map_err(|_| failure::too_many_requests())?;
         let store = Arc::clone(&self.store);
@@ -129,7 +129,7 @@ impl Api {
         Ok(next.boxed())
     }
 
-    fn observe(&self, mut requests: Messages<Bytes>, needs_leader: bool) -> Messages<Vec<u8>> {
+    fn observe(&self, mut requests: Messages<Bytes>, needs_leader: bool) -> Messages<Bytes> {
         let (feed, store) = (self.feeds.join(&self.store), Arc::clone(&self.store));
         let responses = async move {
             let request = decode(requests.try_next().await?.unwrap_or_default())?;

@@ -6,9 +6,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use axum::body::Bytes;
 use prost::Message;
 use smr_proto::etcd::WatchResponse;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::pieces::with_room;
 
 /// Most bytes of drafts in all streams, beyond those that are free.
 pub(crate) const DRAFTS_BYTES_MAX: usize = 1 << 30;
@@ -30,8 +33,8 @@ impl Drafts {
         Drafts { room, by_id: BTreeMap::new(), bytes: 0, complete: VecDeque::new() }
     }
 
-    pub(crate) fn pop(&mut self) -> Option<Vec<u8>> {
-        self.complete.pop_front().map(|draft| draft.bytes)
+    pub(crate) fn pop(&mut self) -> Option<Bytes> {
+        self.complete.pop_front().map(|draft| with_room(draft.bytes, draft.room))
     }
 
     /// Joins the fragments of a watcher into responses of up to `bytes_max`.

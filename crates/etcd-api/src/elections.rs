@@ -19,7 +19,7 @@ use crate::room::Claim;
 use crate::store::Store;
 use crate::{failure, queue};
 
-type Responses = BoxStream<'static, Result<Vec<u8>, Status>>;
+type Responses = BoxStream<'static, Result<Bytes, Status>>;
 
 pub(crate) async fn proclaim(store: &Store, request: ProclaimRequest) -> Result<Done, Status> {
     queue::proclaim(store, &request.leader.ok_or_else(failure::no_leader_key)?, request.value).await
@@ -96,12 +96,12 @@ impl Term {
 
 async fn next(
     (mut term, mut watch): (Term, Responses),
-) -> Result<Option<(Vec<u8>, (Term, Responses))>, Status> {
+) -> Result<Option<(Bytes, (Term, Responses))>, Status> {
     while term.unsent.is_empty() && !term.is_over {
         let response = watch.try_next().await?.ok_or_else(failure::stopped)?;
         term.step(WatchResponse::decode(&response[..]).expect("it is the response of a watch"));
     }
-    Ok(term.unsent.pop_front().map(|response| (response.encode_to_vec(), (term, watch))))
+    Ok(term.unsent.pop_front().map(|response| (response.encode_to_vec().into(), (term, watch))))
 }
 
 #[cfg(test)]

@@ -1,27 +1,28 @@
 //! gRPC. Messages pass as bytes, so that one copy of its code serves all methods.
 
-use std::mem::take;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
 use axum::routing::post;
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use prost::bytes::{Buf, BufMut};
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::server::Grpc;
 use tonic::{Status, Streaming};
-use tower::service_fn;
 
 use crate::api::{Api, STREAMED_BYTES_MAX};
 use crate::failure;
-use crate::methods::{METHODS, Method, package};
-use crate::pieces::{PIECE_BYTES, Pieces};
-use crate::room::Claim;
+use crate::methods::{METHODS, Messages, Method, package};
+use crate::pieces::{pieces, with_room};
+
+/// Most bytes of a message that share a frame with its prefix.
+const COPIED_BYTES_MAX: usize = 8 << 10;
 
 pub(crate) fn routes(api: &Arc<Api>) -> Router {
     let mut router = Router::new();
@@ -34,20 +35,14 @@ pub(crate) fn routes(api: &Arc<Api>) -> Router {
 
 async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    let (api, head) = (&api, &head);
-    if method.is_streamed() {
-        let open = service_fn(move |requests: tonic::Request<Streaming<Bytes>>| {
-            std::future::ready(
-                api.open(method, head, requests.into_inner().boxed()).map(tonic::Response::new),
-            )
-        });
-        let mut grpc = Grpc::new(Encoded).max_decoding_message_size(STREAMED_BYTES_MAX);
-        return grpc.streaming(open, Request::new(body)).await.map(Body::new);
-    }
     let responded = async {
+        if method.is_streamed() {
+            let requests = Streaming::new_request(Encoded, body, None, Some(STREAMED_BYTES_MAX));
+            return Ok(response(api.open(method, &head, requests.boxed())?));
+        }
         let (request, part) = api.read(method, body).await.map(|(bytes, part)| (unframed(&bytes), part))?;
-        let (response, claim) = api.call(method, head, request?, part).await?;
-        framed(response, claim)
+        let (message, claim) = api.call(method, &head, request?, part).await?;
+        Ok(response(stream::iter([Ok(claim.hold(message))]).boxed()))
     };
     responded.await.unwrap_or_else(Status::into_http)
 }
@@ -63,21 +58,32 @@ fn unframed(body: &Bytes) -> Result<Bytes, Status> {
     }
 }
 
-/// `tonic` would copy the message, and send it in one piece.
-fn framed(mut message: Vec<u8>, claim: Claim) -> Result<Response, Status> {
+/// `tonic` would copy each message out of its room, and send it in one piece.
+fn response(messages: Messages<Bytes>) -> Response {
+    let data = messages.map(|message| framed(message?).map(|it| stream::iter(it).map(Ok))).try_flatten();
+    let frames = stream::unfold(Some(data), |data| async {
+        let mut data = data?;
+        Some(match data.next().await.unwrap_or_else(|| Err(Status::ok(""))) {
+            Ok(piece) => (Ok(Frame::data(piece)), Some(data)),
+            Err(status) => {
+                let mut trailers = HeaderMap::new();
+                (status.add_header(&mut trailers).map(|()| Frame::trailers(trailers)), None)
+            }
+        })
+    });
+    let mut response = Response::new(Body::new(StreamBody::new(frames.fuse())));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
+}
+
+fn framed(message: Bytes) -> Result<impl Iterator<Item = Bytes>, Status> {
     let length = u32::try_from(message.len());
     let length = length.map_err(|_| Status::resource_exhausted("grpc: the response exceeds 4 GiB"))?;
-    let mut prefix = [&[0][..], &length.to_be_bytes()].concat();
-    // A frame of its own would cost more than this copy.
-    if message.len() < PIECE_BYTES {
-        message = [take(&mut prefix), message].concat();
-    }
-    let trailers =
-        Some(HeaderMap::from_iter([(HeaderName::from_static("grpc-status"), HeaderValue::from_static("0"))]));
-    let body = Pieces { prefix: prefix.into(), content: claim.hold(message), trailers };
-    let mut response = Response::new(Body::new(body));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    Ok(response)
+    // A frame for the prefix alone would cost more than this copy.
+    let copied = message.len().min(COPIED_BYTES_MAX);
+    let (first, rest) =
+        ([&[0][..], &length.to_be_bytes(), &message[..copied]].concat(), message.slice(copied..));
+    Ok(std::iter::once(with_room(first, message)).chain(pieces(rest)))
 }
 
 async fn not_found(uri: Uri) -> Response {

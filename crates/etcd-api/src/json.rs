@@ -8,11 +8,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ use tonic::{Code, Status};
 use crate::api::Api;
 use crate::failure;
 use crate::methods::{METHODS, Method, VERSION};
-use crate::pieces::Pieces;
+use crate::pieces::{pieces, with_room};
 use crate::room::aside;
 
 /// Time in which a healthy service answers.
@@ -62,17 +62,24 @@ async fn respond(api: Arc<Api>, method: Method, types: MethodDescriptor, request
             let request = requests.into_iter().next().unwrap_or_default();
             let (response, claim) = api.call(method, &head, request, part).await?;
             let text = aside(response.len(), || text(&types, &response));
-            return Ok(document(StatusCode::OK, Pieces::body(claim.hold(text.into_bytes()))));
+            let length = [(CONTENT_LENGTH, text.len())];
+            return Ok((length, in_pieces(stream::iter([claim.hold(text.into_bytes())]))).into_response());
         }
-        let lines = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?.map(move |response| {
-            Ok::<_, Infallible>(match response {
-                Ok(response) => format!("{{\"result\":{}}}\n", text(&types, &response)),
-                Err(status) => format!("{}\n", json!({ "error": error(&status) })),
-            })
-        });
-        Ok(document(StatusCode::OK, Body::from_stream(lines)))
+        let responses = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?;
+        Ok(in_pieces(responses.map(move |response| match response {
+            Ok(response) => {
+                let line = aside(response.len(), || format!("{{\"result\":{}}}\n", text(&types, &response)));
+                with_room(line.into_bytes(), response)
+            }
+            Err(status) => format!("{}\n", json!({ "error": error(&status) })).into(),
+        })))
     };
     responded.await.unwrap_or_else(|status| refuse(&status))
+}
+
+fn in_pieces(texts: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+    let all = texts.flat_map(|text| stream::iter(pieces(text)));
+    document(StatusCode::OK, Body::from_stream(all.map(Ok::<_, Infallible>)))
 }
 
 async fn version() -> Response {

@@ -31,7 +31,7 @@ pub(crate) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<L
 pub(crate) fn keep_alive(
     store: Arc<Store>,
     requests: BoxStream<'static, Result<Bytes, Status>>,
-) -> BoxStream<'static, Result<Vec<u8>, Status>> {
+) -> BoxStream<'static, Result<Bytes, Status>> {
     let renewals =
         Renewals { store, requests, end: None, waiting: Waiting::default(), running: VecDeque::new() };
     let next = |mut it: Renewals| async { Ok::<_, Status>(it.next().await?.map(|renewed| (renewed, it))) };
@@ -81,7 +81,7 @@ struct Renewals {
 }
 
 /// An encoded response, and the number of requests that it answers.
-type Renewed = (Vec<u8>, usize);
+type Renewed = (Bytes, usize);
 
 impl Renewals {
     async fn next(&mut self) -> Result<Option<Renewed>, Status> {
@@ -145,7 +145,7 @@ async fn renew(store: Arc<Store>, id: i64, count: usize) -> Result<Renewed, Stat
     let answer = Box::pin(store.ask(Command::Renew { id, margin_ms: store.margin_ms() })).await?;
     let (terms, revision) = found::<Terms>(answer)?;
     let ttl = terms.map_or(0, |terms| terms.ttl_s);
-    Ok((LeaseResponse { header: store.header(revision), id, ttl }.encode_to_vec(), count))
+    Ok((LeaseResponse { header: store.header(revision), id, ttl }.encode_to_vec().into(), count))
 }
 
 fn found<T>(Answer { revision, result, .. }: Answer<T>) -> Result<(Option<T>, i64), Status> {

@@ -1,51 +1,43 @@
-//! The body of a single response. It leaves in pieces and without a copy. Each written piece is progress, so
-//! a slow caller of a long list does not count as stalled.
+//! Responses on their way to the socket. They keep their room until their last byte is written.
 
-use std::convert::Infallible;
-use std::mem::take;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use axum::body::Bytes;
 
-use axum::body::{Body, Bytes, HttpBody};
-use axum::http::HeaderMap;
-use hyper::body::{Frame, SizeHint};
+const PIECE_BYTES: usize = 256 << 10;
 
-pub(crate) const PIECE_BYTES: usize = 256 << 10;
-
-#[derive(Default)]
-pub(crate) struct Pieces {
-    pub(crate) prefix: Bytes,
-    pub(crate) content: Bytes,
-    pub(crate) trailers: Option<HeaderMap>,
+/// `room` is dropped with the last reference to the bytes.
+pub(crate) fn with_room(bytes: Vec<u8>, room: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(Held { bytes, _room: room })
 }
 
-impl Pieces {
-    pub(crate) fn body(content: Bytes) -> Body {
-        Body::new(Pieces { content, ..Pieces::default() })
+/// Each written piece is progress, so a slow caller of a long response does not count as stalled.
+pub(crate) fn pieces(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
+    std::iter::from_fn(move || (!bytes.is_empty()).then(|| bytes.split_to(bytes.len().min(PIECE_BYTES))))
+}
+
+struct Held<R> {
+    bytes: Vec<u8>,
+    _room: R,
+}
+
+impl<R> AsRef<[u8]> for Held<R> {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 
-impl HttpBody for Pieces {
-    type Data = Bytes;
-    type Error = Infallible;
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let Pieces { prefix, content, trailers } = self.get_mut();
-        let frame = match content.len() {
-            _ if !prefix.is_empty() => Some(Frame::data(take(prefix))),
-            0 => trailers.take().map(Frame::trailers),
-            left => Some(Frame::data(content.split_to(left.min(PIECE_BYTES)))),
-        };
-        Poll::Ready(frame.map(Ok))
-    }
+    use super::*;
 
-    fn size_hint(&self) -> SizeHint {
-        match self.trailers {
-            Some(_) => SizeHint::new(),
-            None => SizeHint::with_exact((self.prefix.len() + self.content.len()) as u64),
-        }
+    #[test]
+    fn the_last_piece_frees_the_room() {
+        let room = Arc::new(());
+        let mut all = Vec::from_iter(pieces(with_room(vec![7; PIECE_BYTES + 1], Arc::clone(&room))));
+        assert_eq!((all.remove(0).len(), all.len()), (PIECE_BYTES, 1));
+        assert_eq!(Arc::strong_count(&room), 2);
+        drop(all);
+        assert_eq!(Arc::strong_count(&room), 1);
     }
 }

@@ -17,6 +17,7 @@ use tokio::task::block_in_place;
 use tonic::Status;
 
 use crate::failure;
+use crate::pieces::with_room;
 use crate::places::{Place, Places};
 
 const SMALL_BYTES_MAX: usize = 64 << 10;
@@ -120,7 +121,7 @@ impl Claim {
             room.ledger.send_modify(|ledger| ledger.change(self.connection, |held| held + self.bytes));
         }
         self.turn = None;
-        Bytes::from_owner(Held { bytes, _claim: self })
+        with_room(bytes, self)
     }
 }
 
@@ -135,17 +136,6 @@ impl Drop for Claim {
 /// Runs `work` on a response of so many bytes. For a large one, the other tasks of this thread move away.
 pub(crate) fn aside<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes > MEDIUM_BYTES_MAX { block_in_place(work) } else { work() }
-}
-
-struct Held {
-    bytes: Vec<u8>,
-    _claim: Claim,
-}
-
-impl AsRef<[u8]> for Held {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }
 
 #[derive(Clone, Copy)]

@@ -34,7 +34,7 @@ pub(crate) fn responses(
     store: Arc<Store>,
     requests: Messages<Bytes>,
     needs_leader: bool,
-) -> Messages<Vec<u8>> {
+) -> Messages<Bytes> {
     let mut ticks = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let drafts = Drafts::new(Arc::clone(&feed.room_for_drafts));
@@ -62,7 +62,7 @@ struct Watch {
 }
 
 impl Watch {
-    async fn next(&mut self) -> Result<Vec<u8>, Status> {
+    async fn next(&mut self) -> Result<Bytes, Status> {
         loop {
             if let Some(response) = self.drafts.pop() {
                 return Ok(response);
