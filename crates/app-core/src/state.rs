@@ -196,6 +196,8 @@ pub struct State {
     streams: BTreeMap<String, Arc<events::Shared>>,
     /// Sorted by the names of their containers, which are among the `tables`.
     indexes: Vec<Arc<stripes::Indexed>>,
+    /// The names of those `tables` that a checkpoint has only with entries.
+    optional: Vec<String>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.
@@ -228,6 +230,14 @@ impl State {
         let table = Table::new(name, stripes);
         self.add(table.stripes());
         table
+    }
+
+    /// Adds a table of one stripe to a built-in application. Checkpoints leave it out while it is empty, so
+    /// they equal those of a release without it.
+    #[doc(hidden)]
+    pub fn optional_table<K: Key, V: Value>(&mut self, name: &str) -> Table<K, V> {
+        self.optional.push(name.to_owned());
+        self.table_in_stripes(name, 1)
     }
 
     fn add(&mut self, table: &Arc<Stripes>) {

@@ -62,6 +62,10 @@ pub(crate) fn unimplemented(what: &str) -> Status {
     Status::unimplemented(format!("smrcloud does not implement {what}; docs/etcd.md names what replaces it"))
 }
 
+pub(crate) fn needs_upgrade() -> Status {
+    Status::unimplemented("this call needs a service whose replicas are all upgraded to SMRCloud 0.4.0")
+}
+
 pub(crate) fn other_application() -> Status {
     Status::failed_precondition("the service does not answer as one with `builtin = \"etcd\"`")
 }
@@ -81,6 +85,7 @@ pub(crate) fn refused(refusal: Refusal) -> Status {
         Refusal::LeaseNotFound => Status::not_found("etcdserver: requested lease not found"),
         Refusal::LeaseExists => Status::failed_precondition("etcdserver: lease already exists"),
         Refusal::TtlTooLarge => Status::out_of_range("etcdserver: too large lease TTL"),
+        Refusal::Deleting => too_many_requests(),
         Refusal::TooLarge => too_large(),
         Refusal::Importing => Status::failed_precondition("an import into the store runs, or has broken off"),
         Refusal::Used => Status::failed_precondition("the store has been used already"),

@@ -3,7 +3,6 @@
 use std::mem::take;
 use std::{slice, vec};
 
-use borsh::BorshDeserialize;
 use futures_util::future::BoxFuture;
 use prost::Message;
 use smr_etcd_store::{Command, Compare, Executed, Listing, Op, Put, Range, Span, Target};
@@ -19,7 +18,7 @@ use tonic::Status;
 use crate::lists::{self, ranged, wanted};
 use crate::room::{Claim, Expected, aside};
 use crate::store::Store;
-use crate::{check, failure};
+use crate::{check, failure, scans};
 
 /// A transaction can list the whole store many times. Its response ends beyond so many bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -34,7 +33,7 @@ pub(crate) async fn range(
     let range = wanted(&request);
     let limit = range.limit;
     let size = |listing: &Listing| lists::expected(slice::from_ref(listing), limit);
-    let (listing, revision) = with_room(store, claim, Command::Range(range), size).await?;
+    let (listing, revision) = read_in_turn(claim, || scans::first(store, &range), size).await?;
     let (count, mut bytes) = (listing.count.cast_signed(), Vec::new());
     let mut append = |part: RangeResponse| {
         let length = part.encoded_len();
@@ -60,8 +59,19 @@ pub(crate) async fn write(
     let limit = |op: &Op| if let Op::Range(range) | Op::Delete(range) = op { range.limit } else { 1 };
     let limit = ops.iter().map(limit).max().unwrap_or(0);
     let size = |executed: &Executed| lists::expected(&executed.listings, limit);
-    let (Executed { branches, listings }, revision) =
-        with_room(store, claim, Command::Txn(ops), size).await?;
+    let txn = Command::Txn(ops);
+    let (Executed { branches, listings }, revision) = if txn.only_reads() {
+        read_in_turn(claim, || store.call(txn.clone()), size).await?
+    } else {
+        let (executed, revision) = store.call(txn).await?;
+        if let Some(claim) = claim
+            && !claim.enter(size(&executed))
+        {
+            // The write has had its effect, so no failure may say otherwise.
+            claim.wait().await.map_err(|_| failure::timed_out())?;
+        }
+        (executed, revision)
+    };
     let mut results =
         Results { store, branches: branches.into_iter(), listings: listings.into_iter(), bytes: 0 };
     let header = store.header(revision);
@@ -74,27 +84,20 @@ pub(crate) async fn write(
     }))
 }
 
-/// The result of a command, once its response has room. A read that has to wait runs again afterwards, so it
-/// keeps no page meanwhile, and no compaction overtakes it. The result of a write is small. The gateway's own
-/// commands have no claim.
-async fn with_room<T: BorshDeserialize>(
-    store: &Store,
+/// The result of a read, once its response has room. If it has to wait, it runs again afterwards. So it keeps
+/// no page meanwhile, and no compaction overtakes it. The gateway's own reads have no claim.
+async fn read_in_turn<T, F: Future<Output = Result<(T, i64), Status>>>(
     claim: Option<&mut Claim>,
-    command: Command,
+    read: impl Fn() -> F,
     size: impl FnOnce(&T) -> Expected,
 ) -> Result<(T, i64), Status> {
-    let read = command.only_reads().then(|| command.clone());
-    let (result, revision) = store.call(command).await?;
+    let (result, revision) = read().await?;
     if let Some(claim) = claim
         && !claim.enter(size(&result))
     {
-        if let Some(read) = read {
-            drop(result);
-            claim.wait().await?;
-            return store.call(read).await;
-        }
-        // The write has had its effect, so no failure may say otherwise.
-        claim.wait().await.map_err(|_| failure::timed_out())?;
+        drop(result);
+        claim.wait().await?;
+        return read().await;
     }
     Ok((result, revision))
 }

@@ -34,9 +34,11 @@ mod places;
 mod queue;
 mod ring;
 mod room;
+mod scans;
 mod silence;
 mod source;
 mod store;
+mod upgrade;
 mod watch;
 mod watchers;
 

@@ -1,12 +1,13 @@
 //! The entries of a range, page by page. The service lists them by key; filters and other orders are applied
 //! here.
 
-use smr_etcd_store::{Command, Entry, Listing, PART_BYTES, Range, Span};
+use smr_etcd_store::{Entry, Listing, PART_BYTES, Range, Span};
 use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::{KeyValue, RangeRequest};
 use tonic::Status;
 
 use crate::room::Expected;
+use crate::scans;
 use crate::store::Store;
 
 /// The guess for an entry that has not fitted into an empty page.
@@ -95,21 +96,18 @@ pub(crate) fn expected(listings: &[Listing], limit: u64) -> Expected {
 async fn pages(
     store: &Store,
     mut range: Range,
-    Listing { at, entries: mut page, .. }: Listing,
+    Listing { at, entries: page, .. }: Listing,
     passes: impl Fn(&Entry) -> bool,
     mut emit: impl FnMut(Vec<KeyValue>),
 ) -> Result<(), Status> {
+    let (mut entries, mut next) = scans::with_next(page, &range);
     loop {
-        range.limit -= page.items.len() as u64;
-        if let Some(last) = page.items.last().filter(|_| page.is_cut) {
-            range.span.key = [&last.key[..], &[0]].concat();
-        }
-        page.items.retain(&passes);
-        emit(store.key_values(page.items).await?);
-        if !page.is_cut {
-            return Ok(());
-        }
-        page = store.fetch::<Listing>(Command::Rest { range: range.clone(), at }).await?.entries;
+        range.limit -= entries.len() as u64;
+        entries.retain(&passes);
+        emit(store.key_values(entries).await?);
+        let Some(key) = next else { return Ok(()) };
+        range.span.key = key;
+        (entries, next) = scans::rest(store, &range, at).await?;
     }
 }
 

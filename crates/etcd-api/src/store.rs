@@ -19,12 +19,16 @@ use tonic::Status;
 
 use crate::failure;
 use crate::silence::Activity;
+use crate::upgrade::Upgrade;
 
 /// What an upload needs besides its piece, in bytes.
 const UPLOAD_BYTES: usize = 64;
 
 /// Pause before a command that has not run, or only reads, is sent again.
 const PAUSE: Duration = Duration::from_millis(10);
+
+/// The same for one that waits for large deletions.
+const DELETING_PAUSE: Duration = Duration::from_millis(200);
 
 /// Most large values of one reply that are fetched at once.
 const FETCHES_MAX: usize = 8;
@@ -43,6 +47,7 @@ pub(crate) struct Store {
     /// Each call that may delete any number of keys holds a reference.
     deletions: Arc<()>,
     pub(crate) renewals: Semaphore,
+    upgrade: Upgrade,
 }
 
 /// A [`Reply`] with the type of its result.
@@ -63,6 +68,7 @@ impl Store {
             answers: AtomicU64::new(0),
             deletions: Arc::default(),
             renewals: Semaphore::new(RENEWALS_MAX),
+            upgrade: Upgrade::default(),
         }
     }
 
@@ -102,6 +108,17 @@ impl Store {
         if trusts_replicas { 0 } else { u32::try_from(2 * SKEW_MAX_MS).expect("seconds") }
     }
 
+    /// Whether the service takes the commands of release 0.4.0.
+    pub(crate) async fn is_upgraded(&self) -> Result<bool, Status> {
+        let ask = async {
+            match Box::pin(self.send(Lane::OfVerb, &Command::Upgraded.encode(), true)).await {
+                Err(refusal) if refusal.code() == tonic::Code::FailedPrecondition => Ok(false),
+                other => other.map(|_| true),
+            }
+        };
+        self.upgrade.is_done(ask).await
+    }
+
     /// The result of a command, and the revision after it.
     pub(crate) async fn call<T: BorshDeserialize>(&self, command: Command) -> Result<(T, i64), Status> {
         let Answer { revision, result, .. } = self.ask(command).await?;
@@ -109,14 +126,25 @@ impl Store {
     }
 
     pub(crate) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
-        let (mut bytes, mut only_reads) = (command.encode(), command.only_reads());
+        let (bytes, only_reads) = (command.encode(), command.only_reads());
         let _deletion = may_delete_many(&command).then(|| Arc::clone(&self.deletions));
         let lane = lane(&command);
         drop(command);
-        if !self.gateway.takes(bytes.len()).await {
-            (bytes, only_reads) = (self.upload(&bytes).await?.encode(), false);
+        if Command::needs_upgrade(&bytes) && !self.is_upgraded().await? {
+            return Err(failure::needs_upgrade());
         }
-        let Reply { revision, compacted, result } = self.send(lane, bytes, only_reads).await?;
+        let (is_whole, end) = (self.gateway.takes(bytes.len()).await, Instant::now() + DEADLINE);
+        let Reply { revision, compacted, result } = loop {
+            let reply = if is_whole {
+                self.send(lane, &bytes, only_reads).await?
+            } else {
+                self.send(lane, &self.upload(&bytes).await?.encode(), false).await?
+            };
+            if reply.result != Err(Refusal::Deleting) || Instant::now() > end {
+                break reply;
+            }
+            sleep(DELETING_PAUSE).await;
+        };
         let result = match result {
             Ok(bytes) => Ok(borsh::from_slice(&bytes).map_err(|_| failure::other_application())?),
             Err(refusal) => Err(refusal),
@@ -158,17 +186,17 @@ impl Store {
         let count = u16::try_from(pieces.len()).map_err(|_| failure::too_large())?;
         for (index, piece) in (0..count).zip(pieces) {
             let upload = Command::Upload { id, index, bytes: piece.to_vec() };
-            self.send(Lane::OfVerb, upload.encode(), false).await?.result.map_err(failure::refused)?;
+            self.send(Lane::OfVerb, &upload.encode(), false).await?.result.map_err(failure::refused)?;
         }
         Ok(Command::Join { id })
     }
 
     /// The reply to a read is lost if its slot has too many large ones, or if it is too large for its
     /// session.
-    async fn send(&self, lane: Lane, bytes: Vec<u8>, only_reads: bool) -> Result<Reply, Status> {
+    async fn send(&self, lane: Lane, bytes: &[u8], only_reads: bool) -> Result<Reply, Status> {
         let (end, before) = (Instant::now() + DEADLINE, self.activity());
         loop {
-            let (command, deadline) = (smr_gateway::Command::Bytes(bytes.clone()), end - Instant::now());
+            let (command, deadline) = (smr_gateway::Command::Bytes(bytes.to_vec()), end - Instant::now());
             let error = match self
                 .gateway
                 .call_in(lane, Call { command, key: None, deadline, wants_proof: false })
@@ -206,7 +234,10 @@ fn may_delete_many(command: &Command) -> bool {
 fn lane(command: &Command) -> Lane {
     let is_list = |range: &Range| !range.span.end.is_empty();
     let is_bulk = match command {
-        Command::Range(range) | Command::Rest { range, .. } => is_list(range),
+        Command::Range(range)
+        | Command::Rest { range, .. }
+        | Command::Count { range, .. }
+        | Command::List { range, .. } => is_list(range),
         Command::Txn(ops) => {
             command.only_reads() && ops.iter().any(|op| matches!(op, Op::Range(it) if is_list(it)))
         }

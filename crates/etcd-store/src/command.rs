@@ -4,11 +4,15 @@ use std::cmp::Ordering;
 use std::ops::{Bound, RangeBounds};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_app_core::Behaviour;
 
 use crate::reply::{Entry, Point};
 
 /// The first word of each command.
 const VERB: &[u8] = b"etcd ";
+
+/// The tag of [`Command::Upgraded`].
+const FIRST_OF_0_4_0: u8 = 22;
 
 /// Its [`Reply`](super::Reply) has the result that is named here, or else `()`.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -25,7 +29,8 @@ pub enum Command {
         /// That of the first listing.
         at: Point,
     },
-    /// Gives the [`Changes`](super::Changes) from this point on.
+    /// Gives the [`Changes`](super::Changes) from this point on. Those of a large deletion come late, so the
+    /// page may be empty and end where it begins.
     Changes(Point),
     /// Gives a part of the large value of this change, as `Vec<u8>`.
     Part(Point, u8),
@@ -94,6 +99,27 @@ pub enum Command {
     Expire(i64),
     /// A timer: advances the clock of the leases.
     Tick,
+    /// Does nothing, through the log. A service refuses this command and all below in text, until it behaves
+    /// by release 0.4.0.
+    Upgraded,
+    /// Counts the keys of a range, and lists the first ones. Gives an `Option` of [`Scanned`](super::Scanned).
+    Count {
+        /// The keys that are left.
+        range: Range,
+        /// That of the first listing, if this continues one. The reply then has no revisions.
+        at: Option<Point>,
+    },
+    /// Like [`Command::Rest`], but gives an `Option` of [`Scanned`](super::Scanned), and no revisions.
+    List {
+        /// The keys that are left. Its revision has no meaning.
+        range: Range,
+        /// That of the first listing.
+        at: Point,
+    },
+    /// Like [`Command::Changes`], but gives a [`Survey`](super::Survey).
+    Survey(Point),
+    /// A timer: writes the next tombstones of a large deletion.
+    Bury,
 }
 
 impl Command {
@@ -109,6 +135,21 @@ impl Command {
         borsh::from_slice(bytes.strip_prefix(VERB)?).ok()
     }
 
+    pub(crate) fn decode_under(bytes: &[u8], behaviour: Behaviour) -> Option<Command> {
+        Command::decode(bytes).filter(|_| behaviour >= Behaviour::V0_4_0 || !Command::needs_upgrade(bytes))
+    }
+
+    /// Whether release 0.3.0 does not know this encoded command; see [`Command::Upgraded`].
+    #[must_use]
+    pub fn needs_upgrade(bytes: &[u8]) -> bool {
+        bytes.get(VERB.len()).is_some_and(|tag| *tag >= FIRST_OF_0_4_0)
+    }
+
+    /// Whether later writes leave its reply unchanged, so that replicas at different slots agree on it.
+    pub(crate) fn is_timeless(&self) -> bool {
+        matches!(self, Command::Count { at: Some(_), .. } | Command::List { .. })
+    }
+
     /// Whether it changes nothing, so that it may be repeated.
     #[must_use]
     pub fn only_reads(&self) -> bool {
@@ -116,6 +157,7 @@ impl Command {
             Command::Txn(ops) => !ops.iter().any(Op::writes),
             Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => true,
             Command::Part(..) | Command::Size | Command::Lease { .. } | Command::Leases { .. } => true,
+            Command::Upgraded | Command::Count { .. } | Command::List { .. } | Command::Survey(_) => true,
             _ => false,
         }
     }
@@ -124,14 +166,16 @@ impl Command {
     pub(crate) fn is_quick(&self) -> bool {
         match self {
             Command::Range(range) => range.span.end.is_empty() && range.revision <= 0,
-            _ => matches!(self, Command::Revision | Command::Changes(_)),
+            Command::Revision | Command::Changes(_) | Command::Part(..) => true,
+            Command::Count { .. } | Command::List { .. } | Command::Survey(_) => true,
+            _ => false,
         }
     }
 
     pub(crate) fn frees_space(&self) -> bool {
         match self {
             Command::Txn(ops) => !ops.iter().any(|op| matches!(op, Op::Put(_))),
-            Command::Compact(_) | Command::Renew { .. } | Command::Revoke(_) => true,
+            Command::Compact(_) | Command::Renew { .. } | Command::Revoke(_) | Command::Bury => true,
             Command::Abandon { .. } | Command::Sweep | Command::Expire(_) | Command::Tick => true,
             _ => false,
         }
@@ -197,6 +241,12 @@ pub struct Range {
     pub limit: u64,
     /// Whether the entries have their values.
     pub has_values: bool,
+}
+
+impl Range {
+    pub(crate) fn shown(&self, entry: Entry) -> Entry {
+        if self.has_values { entry } else { Entry { value: Vec::new(), parts: 0, ..entry } }
+    }
 }
 
 /// A write of one key.

@@ -28,6 +28,10 @@ impl Step<'_> {
 
     pub(crate) async fn sweep(&mut self) {
         let Some(end) = self.head.sweeps_to else { return };
+        if self.head.extension.deleting.is_some_and(|first| first.revision <= end) {
+            self.plan_burial().await;
+            return self.after(TIMER, GRACE_MS, &Command::Sweep).await;
+        }
         self.head.kept = self.head.kept.max(end);
         let history = self.history().await;
         let changes = history.changes.range(self.head.swept..Point::before(end + 1)).take(STEP_CHANGES);
@@ -47,6 +51,7 @@ impl Step<'_> {
         if step.len() == STEP_CHANGES {
             return self.after(TIMER, 0, &Command::Sweep).await;
         }
+        self.forget_deletions(end).await;
         (self.head.swept, self.head.sweeps_to) = (Point::before(end), None);
         if end < self.head.compacted {
             self.plan_sweep().await;

@@ -82,6 +82,9 @@ impl Step<'_> {
         if self.etcd.leases.contains(&terms.id).await {
             return Err(Refusal::LeaseExists);
         }
+        if self.is_revoking(terms.id).await {
+            return Err(Refusal::Deleting);
+        }
         let is_first = !self.has_leases().await;
         let terms = self.begin_lease(terms).await;
         if is_first || self.is_time_set_back() {
@@ -110,22 +113,23 @@ impl Step<'_> {
 
     pub(crate) async fn revoke(&mut self, id: i64) -> Result<(), Refusal> {
         self.find(id).await?;
+        if self.has_backlog().await {
+            Self::check_backlog(self.etcd.attached.prefix(&(id,)).await.iter())?;
+        }
         self.etcd.leases.remove(&id).await;
         self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
-        let keys = Vec::from_iter(self.etcd.attached.prefix(&(id,)).await.iter());
-        for ((_, key), ()) in keys {
-            self.delete(key).await;
-        }
+        self.delete_attached(id).await;
         Ok(())
     }
 
     pub(crate) async fn expire(&mut self, id: i64) -> Result<(), Refusal> {
         let (lease, clock) = (self.find(id).await?, self.clock());
         let lease = if lease.left_ms(clock) == 0 { lease.after_outages(clock) } else { lease };
-        if lease.left_ms(clock) == 0 {
-            return self.revoke(id).await;
+        if lease.left_ms(clock) > 0 {
+            self.keep(lease).await;
+        } else if self.revoke(id).await == Err(Refusal::Deleting) {
+            self.after(&timer_of(id), TICK_MS, &Command::Expire(id)).await;
         }
-        self.keep(lease).await;
         Ok(())
     }
 
@@ -150,7 +154,10 @@ impl Step<'_> {
         let mut keys = Page::default();
         if let Some(from) = keys_from {
             let attached = self.etcd.attached.range((id, from)..).await;
+            let history =
+                if self.head.extension.deleting.is_some() { Some(self.history().await) } else { None };
             let own = attached.iter().map_while(|((lease, key), ())| (lease == id).then_some(key));
+            let own = own.filter(|key| history.as_ref().is_none_or(|it| it.is_attached(id, key)));
             keys = Page::of(own, &mut { READ_BYTES });
         }
         let left_s = (lease.ends_ms().saturating_sub(clock.now_ms) / 1000).cast_signed();

@@ -5,6 +5,7 @@
 //!   keys      key ---------> its latest change           ranges walk this table
 //!   changes   point -------> entry, previous change      watchers walk this one, and compaction sweeps it
 //!   parts     point, n ----> a piece of a large value
+//!   deletions point -------> the keys of a large deletion
 //! ```
 //!
 //! Each command locks the head first, so writes have one order. etcd's replies can be far larger than those
@@ -17,10 +18,13 @@
 
 mod command;
 mod compaction;
+mod deletion;
+mod head;
 mod history;
 mod import;
 mod leases;
 mod reply;
+mod scan;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -34,9 +38,12 @@ use smr_app_core::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Ta
 use smr_wire::{ClientId, Timestamp, encode};
 
 pub use command::{Command, Compare, Op, Put, Range, Span, Target, Terms};
-use history::{Change, History, Latest};
-use leases::{Clock, Lease};
-pub use reply::{Changes, Entry, Event, Executed, Leased, Listing, Page, Point, Refusal, Reply};
+use head::Head;
+use history::{Change, Deletion, History, Latest};
+use leases::Lease;
+pub use reply::{
+    Changes, Entry, Event, Executed, Leased, Listing, Page, Point, Refusal, Reply, Scanned, Survey,
+};
 
 /// The name in a description.
 pub const NAME: &str = "etcd";
@@ -80,6 +87,7 @@ pub struct Etcd {
     keys: Table<Vec<u8>, Latest>,
     changes: Table<Point, Change>,
     parts: Table<(Point, u8), Vec<u8>>,
+    deletions: Table<Point, Deletion>,
     leases: Table<i64, Lease>,
     /// The keys of each lease.
     attached: Table<(i64, Vec<u8>), ()>,
@@ -95,6 +103,7 @@ impl Default for Etcd {
             keys: state.table_in_stripes("keys", 1),
             changes: state.table_in_stripes("changes", 1),
             parts: state.table_in_stripes("parts", 1),
+            deletions: state.optional_table("deletions"),
             leases: state.table_in_stripes("leases", 1),
             attached: state.table_in_stripes("attached", 1),
             uploads: state.table_in_stripes("uploads", 1),
@@ -104,17 +113,36 @@ impl Default for Etcd {
     }
 }
 
+impl Etcd {
+    fn answer_at_rest(&self, head: &Head, command: &Command) -> Encoded {
+        let pending =
+            head.extension.deleting.map(|first| Deletion::all(&self.deletions.view_at_rest(), first));
+        let (keys, changes) = (self.keys.view_at_rest(), self.changes.view_at_rest());
+        let history = History { keys, changes, pending: pending.unwrap_or_default() };
+        match *command {
+            Command::Part(point, index) => {
+                encoded(self.parts.get_at_rest(&(point, index)).ok_or(Refusal::Compacted))
+            }
+            Command::Survey(from) => encoded(history.survey(head, &self.deletions.view_at_rest(), from)),
+            _ => history.answer(head, command),
+        }
+    }
+}
+
 impl Application for Etcd {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
-        let Some(command) = Command::decode(command) else { return MALFORMED.to_vec() };
+        let Some(command) = Command::decode_under(command, ctx.behaviour()) else {
+            return MALFORMED.to_vec();
+        };
         let head = self.head.get().await;
         let mut step = Step { etcd: self, ctx, head, changed: 0, events: Vec::new(), events_bytes: 0 };
+        let is_timeless = command.is_timeless();
         let result = step.apply(command).await;
         step.end_revision().await;
         if step.head != head {
             self.head.set(step.head).await;
         }
-        step.head.reply(result)
+        step.head.reply(result, is_timeless)
     }
 
     fn atomic(&self) -> bool {
@@ -133,8 +161,10 @@ impl Application for Etcd {
         let command = Command::decode(command).filter(Command::is_quick)?;
         Some(move |_| {
             let head = self.head.at_rest();
-            let history = History { keys: self.keys.view_at_rest(), changes: self.changes.view_at_rest() };
-            head.reply(head.is_open().and_then(|()| history.answer(&head, &command)))
+            head.reply(
+                head.is_open().and_then(|()| self.answer_at_rest(&head, &command)),
+                command.is_timeless(),
+            )
         })
     }
 
@@ -161,46 +191,6 @@ pub fn after_loss(chunks: &[Chunk], clock: Timestamp) -> Result<Vec<Chunk>, Rest
     etcd.head.set_at_rest(&head);
     let sections = etcd.state.cut().sections().map_err(|error| RestoreError::new(error.to_string()))?;
     Ok([&chunks[..chunks.len() - own.len()], &Section::flat(&sections)].concat())
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, borsh::BorshSerialize, borsh::BorshDeserialize)]
-struct Head {
-    revision: i64,
-    /// Clients may not ask for lower revisions.
-    compacted: i64,
-    /// The changes of this revision and all later ones are kept, and so is the state after each.
-    kept: i64,
-    /// The next change that a sweep looks at.
-    swept: Point,
-    /// The revision with which the sweep of the pending timer ends.
-    sweeps_to: Option<i64>,
-    clock: Clock,
-    /// The number of keys so far, while an import runs.
-    imported: Option<u32>,
-}
-
-impl Head {
-    fn first() -> Head {
-        let (swept, clock) = (Point::before(0), Clock::default());
-        Head { revision: 1, compacted: -1, kept: 0, swept, sweeps_to: None, clock, imported: None }
-    }
-
-    /// Continues at `revision`, and forgets the history before it.
-    fn skip_to(&mut self, revision: i64) {
-        (self.revision, self.compacted, self.kept) = (revision, revision, revision);
-    }
-
-    fn is_open(&self) -> Result<(), Refusal> {
-        if self.imported.is_none() { Ok(()) } else { Err(Refusal::Importing) }
-    }
-
-    fn keeps(&self, revision: i64) -> Result<(), Refusal> {
-        if revision >= self.kept { Ok(()) } else { Err(Refusal::Compacted) }
-    }
-
-    fn reply(&self, result: Encoded) -> Vec<u8> {
-        encode(&Reply { revision: self.revision, compacted: self.compacted, result })
-    }
 }
 
 /// The result of a command, whose type [`Command`] names.
@@ -242,10 +232,22 @@ impl Step<'_> {
                 self.sweep().await;
                 Ok(Vec::new())
             }
+            Command::Upgraded => Ok(Vec::new()),
             _ if self.head.is_open().is_err() => Err(Refusal::Importing),
             Command::BeginImport => encoded(self.begin_import().await),
-            Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => {
-                self.history().await.answer(&self.head, &command)
+            Command::Revision
+            | Command::Range(_)
+            | Command::Rest { .. }
+            | Command::Changes(_)
+            | Command::Count { .. }
+            | Command::List { .. } => self.history().await.answer(&self.head, &command),
+            Command::Survey(from) => {
+                let deletions = self.etcd.deletions.view().await;
+                encoded(self.history().await.survey(&self.head, &deletions, from))
+            }
+            Command::Bury => {
+                self.bury().await;
+                Ok(Vec::new())
             }
             Command::Part(point, index) => {
                 encoded(self.etcd.parts.get(&(point, index)).await.ok_or(Refusal::Compacted))
@@ -273,11 +275,15 @@ impl Step<'_> {
 
     /// The first call locks both tables. A write copies the changes that a view still shares.
     async fn history(&self) -> History {
-        History { keys: self.etcd.keys.view().await, changes: self.etcd.changes.view().await }
+        let pending = match self.head.extension.deleting {
+            Some(first) => Deletion::all(&self.etcd.deletions.view().await, first),
+            None => Vec::new(),
+        };
+        History { keys: self.etcd.keys.view().await, changes: self.etcd.changes.view().await, pending }
     }
 
     async fn size(&self) -> u64 {
-        let History { keys, changes } = self.history().await;
+        let History { keys, changes, .. } = self.history().await;
         keys.load().bytes + changes.load().bytes + self.etcd.parts.view().await.load().bytes
     }
 

@@ -41,6 +41,8 @@ pub enum Refusal {
     Importing,
     /// An import needs a store that was never used.
     Used,
+    /// The command has to wait for large deletions that are pending. It may be repeated.
+    Deleting,
 }
 
 /// A position in the history: that of a change, or the moment before it.
@@ -107,6 +109,15 @@ pub struct Listing {
     pub entries: Page<Entry>,
 }
 
+/// A part of a range. There is none if its first key alone takes too long; the log has to read it then.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Scanned {
+    /// Its count covers the keys before `next`. It has no revision.
+    pub listing: Listing,
+    /// The key with which the next part begins.
+    pub next: Option<Vec<u8>>,
+}
+
 /// The beginning of a list.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Page<T> {
@@ -167,6 +178,15 @@ impl Changes {
         let text = json.strip_prefix(b"\"")?.strip_suffix(b"\"")?;
         borsh::from_slice(&BASE64_STANDARD.decode(text).ok()?).ok()
     }
+}
+
+/// The history from a point on, for a reader that may not need the events of a large deletion.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Survey {
+    /// They end before the next large deletion. Within one, they reach to its end and have no events.
+    pub changes: Changes,
+    /// Within a large deletion, its lowest and its highest key.
+    pub deleted: Option<[Vec<u8>; 2]>,
 }
 
 /// The state of a lease.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use smr_app_core::Behaviour;
 
-use crate::command::{Compare, Op, Put, Range, Target};
+use crate::command::{Compare, Op, Put, Target};
 use crate::history::{Change, Latest};
 use crate::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
 use crate::{
@@ -54,12 +54,6 @@ impl Step<'_> {
             listings.push(Listing { revision: self.head.revision + i64::from(self.changed > 0), ..listing });
         }
         Ok(Executed { branches, listings })
-    }
-
-    /// Deletes a key that exists.
-    pub(crate) async fn delete(&mut self, key: Vec<u8>) {
-        let (last, old) = self.history().await.last(&key);
-        self.change(Entry { key, ..Entry::default() }, last, old).await;
     }
 
     /// Stores `entry` as the change of its key after `previous`, and returns it without a large value.
@@ -126,12 +120,18 @@ impl Step<'_> {
                     Ok(())
                 }
             }
+            Op::Delete(range) if self.has_backlog().await => {
+                Self::check_backlog(self.history().await.live_keys(&range.span, self.point()))
+            }
             _ => Ok(()),
         }
     }
 
     async fn put(&mut self, Put { key, value, lease, lists_previous }: Put, room: &mut usize) -> Listing {
         let (at, (last, previous)) = (self.point(), self.history().await.last(&key));
+        if previous.is_none() && self.head.extension.deleting.is_some() {
+            self.detach_hidden(last).await;
+        }
         let absent = Entry { created: at.revision, ..Entry::default() };
         let old = previous.as_ref().unwrap_or(&absent);
         let value = match value {
@@ -144,20 +144,9 @@ impl Step<'_> {
         Listing { at, entries, ..Listing::default() }
     }
 
-    async fn delete_range(&mut self, range: &Range, room: &mut usize) -> Listing {
-        let (at, history) = (self.point(), self.history().await);
-        let listing = history.list(range, at, room);
-        let doomed = Vec::from_iter(history.entries(&range.span, at).map(|entry| entry.key));
-        drop(history);
-        for key in doomed {
-            self.delete(key).await;
-        }
-        listing
-    }
-
     /// The event of the stream ends before the first change that does not fit, or whose key the revision has
     /// changed before. Watchers read the others from the history.
-    async fn change(&mut self, entry: Entry, last: Option<Point>, previous: Option<Entry>) {
+    pub(crate) async fn change(&mut self, entry: Entry, last: Option<Point>, previous: Option<Entry>) {
         if let Some(lease) = previous.as_ref().map(|it| it.lease).filter(|id| *id != 0) {
             // With a lock for each key, a large deletion would exceed the host's limit of operations.
             if self.changed > 0 && self.ctx.behaviour() >= Behaviour::V0_4_0 {

@@ -131,7 +131,12 @@ impl State {
         both.try_for_each(|(table, trees)| table.check_trees(trees))
     }
 
-    pub(crate) fn cut_of(&self, stored: Stored) -> Cut {
+    pub(crate) fn cut_of(&self, mut stored: Stored) -> Cut {
+        for name in &self.optional {
+            if !stored.has_entries(name) {
+                stored.tables.remove(name.as_str());
+            }
+        }
         Cut::of_tables(stored, self.cuts.fetch_add(1, Ordering::Relaxed))
     }
 
