@@ -98,6 +98,12 @@ pub trait Application: Send + Sync + 'static {
         false
     }
 
+    /// The same for a built-in application whose commands depend on the behaviour of the slot.
+    #[doc(hidden)]
+    fn only_reads_in(&self, _: &Context, command: &[u8]) -> bool {
+        self.only_reads(command)
+    }
+
     /// Whether `command` frees space in the state, or at least takes none. While the state exceeds the
     /// setting `state_bytes_max`, a service refuses all commands except these and those that
     /// [only read](Application::only_reads). The host does not check the claim. All replicas must give the

@@ -330,6 +330,13 @@ impl State {
         self.take(Stored::read_as(chunks, &self.tables)?)
     }
 
+    /// Empties a table of a built-in application, while no command runs.
+    #[doc(hidden)]
+    pub fn clear_at_rest(&self, name: &str) {
+        let table = &self.tables[name];
+        table.replace(table.empty());
+    }
+
     /// Replaces the whole state by one whose pages were checked.
     pub(crate) fn take(&self, mut stored: Stored) -> Result<(), RestoreError> {
         self.check_related(&stored)?;

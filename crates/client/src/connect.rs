@@ -91,7 +91,7 @@ impl Client {
         config: Config,
         proofs: Arc<ServiceProofs>,
     ) -> Result<Client, BadClient> {
-        Client::start(descriptor, key, config, proofs, None)
+        Client::start(descriptor, key, config, proofs, |invocation| invocation)
     }
 
     /// As [`Client::connect`], but it first asks this `contact`, counted round the addresses of the service.
@@ -106,7 +106,18 @@ impl Client {
         contact: u64,
     ) -> Result<Client, BadClient> {
         let proofs = proofs_of_process(&descriptor.service_key);
-        Client::start(descriptor, key, config, proofs, Some(contact))
+        Client::start(descriptor, key, config, proofs, |invocation| invocation.preferring(contact))
+    }
+
+    /// As [`Client::connect`], but one replica answers each call alone, from a decided state of any age. It
+    /// does so only for the reads at rest of a built-in application, if machines do not lie.
+    ///
+    /// # Errors
+    /// As [`Client::connect`].
+    #[doc(hidden)]
+    pub fn connect_for_stale_reads(descriptor: Descriptor, key: IdentityKey) -> Result<Client, BadClient> {
+        let proofs = proofs_of_process(&descriptor.service_key);
+        Client::start(descriptor, key, Config::default(), proofs, Invocation::for_stale_reads)
     }
 
     fn start(
@@ -114,13 +125,13 @@ impl Client {
         key: IdentityKey,
         config: Config,
         proofs: Arc<ServiceProofs>,
-        contact: Option<u64>,
+        adapt: impl FnOnce(Invocation) -> Invocation,
     ) -> Result<Client, BadClient> {
         check(&descriptor, &proofs)?;
         let seed = tls::system_seed().ok_or(BadClient::Chance)?;
         let judge: Arc<dyn ProofCheck> = Arc::<ServiceProofs>::clone(&proofs);
         let settings = config.clone();
-        let invocation = Invocation::new(config, descriptor.service, key, judge, &seed)?.preferring(contact);
+        let invocation = adapt(Invocation::new(config, descriptor.service, key, judge, &seed)?);
         let (mail, mailbox) = mpsc::channel(MAIL_MAX);
         let (sender, stats) = watch::channel(Stats::default());
         let engine = Engine::new(invocation, descriptor, &settings, proofs, sender);

@@ -15,7 +15,7 @@
 //! - `ranking`, `pace` and `steering`: the quickest contact, if some are distant;
 //! - `replies`: judges the frames of contacts; `sending`: hands requests to contacts;
 //! - `packing` and `verbs`: which commands share a request; `cosigned`: replies under reply keys;
-//! - `keyed`: calls with an idempotency key; `pushes`: events of streams.
+//! - `keyed`: calls with an idempotency key; `pushes`: events of streams; `stale`: reads without a quorum.
 //!
 //! Only a certified reply settles a command. The window keeps the number of each command in progress above
 //! the lowest number that the service still answers.
@@ -34,6 +34,7 @@ mod pushes;
 mod ranking;
 mod replies;
 mod sending;
+mod stale;
 mod steering;
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,7 @@ pub struct Invocation {
     /// Channels in the making that no request has waited for. Their failure is not reported.
     background_dials: BTreeSet<ContactId>,
     session: Session,
+    reads_stale: bool,
     /// Whether a call in this session ended with an unknown outcome. Its caller may ask again.
     is_doubtful: bool,
     /// Number of sessions that the service dropped since the last answer.
@@ -203,6 +205,7 @@ impl Invocation {
             ranking: Ranking::default(),
             background_dials: BTreeSet::new(),
             session: Session::None,
+            reads_stale: false,
             is_doubtful: false,
             sessions_gone: 0,
             waiting: VecDeque::new(),
@@ -406,6 +409,10 @@ impl Invocation {
 
     fn open_session(&mut self) {
         if let Session::None = self.session {
+            if self.reads_stale {
+                self.session = self.stale_session();
+                return;
+            }
             self.session = Session::Opening;
             let nonce = self.chance.number();
             let mut exchange = Exchange::new(Call::Open { nonce, window: self.config.window }, 1);

@@ -7,16 +7,17 @@ use axum::body::{Body, Bytes};
 use axum::http::header::HOST;
 use axum::http::request::Parts;
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
-use smr_gateway::{Code, Gateway, Part};
+use smr_gateway::{Code, Part};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 
-use crate::failure;
 use crate::feed::Feeds;
 use crate::locks::{Contest, Locks};
 use crate::methods::{Messages, Method, decode};
 use crate::room::{Claim, Rooms};
+use crate::snapshot::{self, SNAPSHOTS_MAX};
 use crate::store::Store;
+use crate::{callers, failure};
 
 /// Most open streams.
 const STREAMS_MAX: usize = 8192;
@@ -28,6 +29,7 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 pub(crate) const STREAMED_BYTES_MAX: usize = 128 << 10;
 
 pub(crate) struct Api {
+    /// It calls as the gateway, which passes each check.
     pub(crate) store: Arc<Store>,
     feeds: Arc<Feeds>,
     locks: Arc<Locks>,
@@ -35,12 +37,13 @@ pub(crate) struct Api {
     scheme: &'static str,
     rooms: Arc<Rooms>,
     streams: Arc<Semaphore>,
+    snapshots: Arc<Semaphore>,
     is_stopped: watch::Sender<bool>,
 }
 
 impl Api {
-    pub(crate) fn new(gateway: Arc<Gateway>, listen: SocketAddr, scheme: &'static str) -> Api {
-        let (store, feeds) = (Arc::new(Store::new(gateway)), Arc::new(Feeds::default()));
+    pub(crate) fn new(store: Store, listen: SocketAddr, scheme: &'static str) -> Api {
+        let (store, feeds) = (Arc::new(store), Arc::new(Feeds::default()));
         let is_stopped = watch::Sender::new(false);
         Api {
             locks: Arc::new(Locks::new(Arc::clone(&store), Arc::clone(&feeds), is_stopped.subscribe())),
@@ -50,6 +53,7 @@ impl Api {
             scheme,
             rooms: Rooms::new(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             is_stopped,
         }
     }
@@ -60,9 +64,14 @@ impl Api {
     }
 
     /// A whole body, which counts against the budget until its part is dropped.
-    pub(crate) async fn read(&self, method: Method, body: Body) -> Result<(Bytes, Part), Status> {
+    pub(crate) async fn read(
+        &self,
+        method: Method,
+        head: &Parts,
+        body: Body,
+    ) -> Result<(Bytes, Part), Status> {
         let bytes_max = if method.is_streamed() { STREAMED_BYTES_MAX } else { BODY_BYTES_MAX };
-        let read = self.store.gateway.read_body(body, bytes_max).await;
+        let read = self.store.gateway.read_body_within_share(head, body, bytes_max).await;
         read.map_err(|error| match error.code {
             Code::Busy => failure::too_many_requests(),
             Code::TooLarge => Status::resource_exhausted(error.text),
@@ -85,15 +94,16 @@ impl Api {
             return Err(Status::resource_exhausted(text));
         }
         let connection = *head.extensions.get().expect("the server numbers each connection");
+        let store = self.store.as_caller(callers::of(head));
         let contest = match method {
             Method::Lock => Contest::Lock(decode(request)?),
             Method::Campaign => Contest::Campaign(decode(request)?),
             _ => {
                 let mut claim = self.rooms.claim(connection).await?;
-                return Ok((method.call(&self.store, &mut claim, request, || self.url(head)).await?, claim));
+                return Ok((method.call(&store, &mut claim, request, || self.url(head)).await?, claim));
             }
         };
-        let response = Arc::clone(&self.locks).acquire(contest, body).await?;
+        let response = Box::pin(Arc::clone(&self.locks).acquire(store, contest, body)).await?;
         Ok((response, self.rooms.claim_in_turn(connection).await))
     }
 
@@ -106,13 +116,15 @@ impl Api {
     ) -> Result<Messages<Bytes>, Status> {
         let permit =
             Arc::clone(&self.streams).try_acquire_owned().map_err(|_| failure::too_many_requests())?;
-        let store = Arc::clone(&self.store);
+        let store = Arc::new(self.store.as_caller(callers::of(head)));
         let is_true = |name| head.headers.get(name).is_some_and(|value| value == "true");
         let needs_leader = is_true("hasleader") || is_true("grpc-metadata-hasleader");
         let responses = if method == Method::Observe {
-            self.observe(requests, needs_leader)
+            self.observe(store, requests, needs_leader)
+        } else if method == Method::Snapshot {
+            snapshot::responses(store, Arc::clone(&self.snapshots))
         } else if method == Method::Watch {
-            super::watch::responses(self.feeds.join(&store), store, requests, needs_leader)
+            super::watch::responses(self.feeds.join(&self.store), store, requests, needs_leader)
         } else {
             super::leases::keep_alive(store, requests)
         };
@@ -129,8 +141,13 @@ impl Api {
         Ok(next.boxed())
     }
 
-    fn observe(&self, mut requests: Messages<Bytes>, needs_leader: bool) -> Messages<Bytes> {
-        let (feed, store) = (self.feeds.join(&self.store), Arc::clone(&self.store));
+    fn observe(
+        &self,
+        store: Arc<Store>,
+        mut requests: Messages<Bytes>,
+        needs_leader: bool,
+    ) -> Messages<Bytes> {
+        let feed = self.feeds.join(&self.store);
         let responses = async move {
             let request = decode(requests.try_next().await?.unwrap_or_default())?;
             Ok(super::elections::observe(Arc::clone(&store), request, move |create| {

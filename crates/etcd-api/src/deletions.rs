@@ -2,13 +2,13 @@
 //! one and the waiters of the keys that it deletes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use smr_etcd_store::{Event, Point};
+use smr_etcd_store::Point;
 use tokio::sync::watch;
 
 use crate::feed::Feed;
-use crate::ring::Keys;
+use crate::ring::Batch;
 
 type Signals = BTreeMap<Vec<u8>, watch::Sender<()>>;
 
@@ -35,21 +35,23 @@ impl Deletions {
     async fn follow(&self, feed: &Feed) {
         let (mut next, mut ring) = (self.next.lock().await, feed.ring.subscribe());
         loop {
-            let (events, after) = {
+            let (batch, end) = {
                 let ring = ring.wait_for(|ring| ring.next > *next).await.expect("the feed has its sender");
-                let wants = |keys: &Keys| self.signals().range(keys.clone()).next().is_some();
-                ring.read(*next, wants).map_or((None, ring.next), |batch| (Some(batch.events), batch.next))
+                (ring.read(*next), ring.next)
             };
-            self.wake(events.as_deref());
-            *next = after;
+            self.wake(batch.as_ref());
+            *next = batch.map_or(end, |batch| batch.next);
         }
     }
 
     /// `None` stands for events that the feed does not have. They may have deleted any key.
-    fn wake(&self, events: Option<&[Arc<Event>]>) {
+    fn wake(&self, batch: Option<&Batch>) {
         let signals = self.signals();
-        let Some(events) = events else { return signals.values().for_each(|it| it.send_replace(())) };
-        let deleted = events.iter().filter(|event| event.entry.version == 0);
+        let Some(batch) = batch else { return signals.values().for_each(|it| it.send_replace(())) };
+        if let Some(keys) = batch.deleted.as_deref() {
+            signals.range(keys.clone()).for_each(|(_, signal)| signal.send_replace(()));
+        }
+        let deleted = batch.events.iter().filter(|event| event.entry.version == 0);
         deleted.filter_map(|event| signals.get(&event.entry.key)).for_each(|it| it.send_replace(()));
     }
 
@@ -81,7 +83,9 @@ impl Drop for Subscription<'_> {
 
 #[cfg(test)]
 mod tests {
-    use smr_etcd_store::Entry;
+    use std::sync::Arc;
+
+    use smr_etcd_store::{Entry, Event};
 
     use super::*;
 
@@ -95,8 +99,11 @@ mod tests {
         let waiters = [b"a", b"a", b"b", b"c"].map(|key| deletions.subscribe(key));
         drop(deletions.subscribe(b"a"));
         let woken = || waiters.each_ref().map(|waiter| waiter.signal.has_changed().unwrap());
-        deletions.wake(Some(&[change("a", 0), change("b", 2)]));
+        let wake = |events, deleted| deletions.wake(Some(&Batch { events, next: Point::default(), deleted }));
+        wake(vec![change("a", 0), change("b", 2)], None);
         assert_eq!(woken(), [true, true, false, false]);
+        wake(Vec::new(), Some(Arc::new("ab".into()..="b".into())));
+        assert_eq!(woken(), [true, true, true, false]);
         deletions.wake(None);
         assert_eq!(woken(), [true; 4]);
         drop(waiters);

@@ -1,6 +1,6 @@
 //! Failures with the codes and texts of etcd. Its clients compare the texts.
 
-use smr_etcd_store::Refusal;
+use smr_etcd_store::{Denial, Refusal};
 use smr_gateway::{Code, Error};
 use smr_wire::client::STATE_FULL;
 use tonic::Status;
@@ -86,18 +86,43 @@ pub(crate) fn refused(refusal: Refusal) -> Status {
         Refusal::LeaseExists => Status::failed_precondition("etcdserver: lease already exists"),
         Refusal::TtlTooLarge => Status::out_of_range("etcdserver: too large lease TTL"),
         Refusal::Deleting => too_many_requests(),
+        Refusal::Denied(denial) => denied(denial),
         Refusal::TooLarge => too_large(),
+        Refusal::NoSpace => Status::resource_exhausted("etcdserver: mvcc: database space exceeded"),
+        Refusal::Corrupt => Status::data_loss("etcdserver: corrupt cluster"),
         Refusal::Importing => Status::failed_precondition("an import into the store runs, or has broken off"),
         Refusal::Used => Status::failed_precondition("the store has been used already"),
         _ => Status::aborted("the store has received only a part of the request; it has had no effect"),
     }
 }
 
+pub(crate) fn denied(denial: Denial) -> Status {
+    let unmet = |text| Status::failed_precondition(format!("etcdserver: {text}"));
+    match denial {
+        Denial::NoUserName => invalid("user name is empty"),
+        Denial::InvalidToken | Denial::IdleToken => Status::unauthenticated("etcdserver: invalid auth token"),
+        Denial::NotEnabled => unmet("authentication is not enabled"),
+        Denial::LoginFailed => invalid("authentication failed, invalid user ID or password"),
+        Denial::NoPassword => {
+            Status::unknown("auth: authentication failed, password was given for no password user")
+        }
+        Denial::NoRootUser => unmet("root user does not exist"),
+        Denial::NoRootRole => unmet("root user does not have root role"),
+        Denial::UserExists => unmet("user name already exists"),
+        Denial::UserNotFound => unmet("user name not found"),
+        Denial::NoRoleName => invalid("role name is empty"),
+        Denial::RoleExists => unmet("role name already exists"),
+        Denial::RoleNotFound => unmet("role name not found"),
+        Denial::RoleNotGranted => unmet("role is not granted to the user"),
+        Denial::PermissionNotGranted => unmet("permission is not granted to the role"),
+        Denial::InvalidChange => invalid("invalid auth management"),
+        _ => Status::permission_denied("etcdserver: permission denied"),
+    }
+}
+
 pub(crate) fn of_call(error: &Error) -> Status {
     match error.code {
-        Code::Forbidden if error.text.contains(STATE_FULL) => {
-            Status::resource_exhausted("etcdserver: mvcc: database space exceeded")
-        }
+        Code::Forbidden if error.text.contains(STATE_FULL) => refused(Refusal::NoSpace),
         Code::Forbidden => Status::permission_denied("etcdserver: permission denied"),
         Code::TooLarge => too_large(),
         Code::Invalid => Status::invalid_argument(&error.text),

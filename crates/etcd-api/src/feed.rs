@@ -1,12 +1,14 @@
 //! The events and values for all watchers. Pushes bring them without a slot. What a push lacks is read from
-//! the history, so it does not matter where a subscription begins or ends.
+//! the history, so it does not matter where a subscription begins or ends. The feed passes a large
+//! deletion by the bounds of its keys, and reads its tombstones only for a watcher that asks for them.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use borsh::BorshDeserialize;
 use futures_util::future::try_join_all;
-use smr_etcd_store::{Changes, Command, Entry, Point, Refusal, STREAM};
+use smr_etcd_store::{Changes, Command, Entry, Point, Refusal, STREAM, Survey};
 use smr_wire::stream::Start;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -15,22 +17,26 @@ use tonic::Status;
 
 use crate::cache::Cache;
 use crate::drafts::DRAFTS_BYTES_MAX;
-use crate::failure;
 use crate::ring::{Batch, Ring};
 use crate::silence::{Silence, TICK};
 use crate::store::{Answer, Store};
+use crate::{failure, holds};
 
 /// Most parts of large values that are kept: 64 MiB.
 const PARTS_MAX: usize = 256;
 
-/// Most pages of the history that are kept for streams behind the ring. Each takes up to about 1 MiB.
+/// Most pages that are kept for streams behind the ring, and most pages of tombstones.
+/// Each takes up to about 1 MiB.
 const PAGES_MAX: usize = 32;
 
 /// Time without a push after which the feed reads up to the revision that replies have named.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Pause before a new subscription.
+/// Pause before a new subscription, and before a further request for tombstones that were not written yet.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// Time for which a request for tombstones holds their history.
+const HOLD: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Feeds(Mutex<Weak<Feed>>);
@@ -46,6 +52,9 @@ pub(crate) struct Feed {
     store: Arc<Store>,
     parts: Cache<(Point, u8), Vec<u8>, Status>,
     pages: Cache<Point, Batch, Missing>,
+    tombstones: Cache<Point, Batch, Missing>,
+    /// The lowest revision whose tombstones were requested since the last hold began.
+    to_hold: watch::Sender<Option<i64>>,
     tasks: JoinSet<()>,
 }
 
@@ -70,21 +79,31 @@ impl Feed {
             store: Arc::clone(store),
             parts: Cache::new(PARTS_MAX),
             pages: Cache::new(PAGES_MAX),
+            tombstones: Cache::new(PAGES_MAX),
+            to_hold: watch::Sender::default(),
             tasks: JoinSet::new(),
         };
         feed.tasks.spawn(run(Arc::clone(store), feed.ring.clone(), Arc::clone(&feed.hurry)));
         feed.tasks.spawn(detect_silence(Arc::clone(store), feed.is_silent.clone()));
+        feed.tasks.spawn(hold_tombstones(Arc::clone(store), feed.to_hold.clone()));
         feed
     }
 
-    /// A page of the history. The store must have passed `from`, or an empty page would be kept.
-    pub(crate) async fn page(&self, from: Point) -> Result<Arc<Batch>, Missing> {
+    /// The changes from a point before the end of the ring.
+    pub(crate) async fn read(&self, from: Point) -> Result<Arc<Batch>, Missing> {
+        if let Some(recent) = self.ring.borrow().read(from) {
+            return Ok(Arc::new(recent));
+        }
         let store = Arc::clone(&self.store);
-        let fetch = async move {
-            let Changes { events, next, .. } = changes(&store, from).await?;
-            Ok(Batch { events: events.into_iter().map(Arc::new).collect(), next })
-        };
-        self.pages.get(from, Box::pin(fetch)).await
+        self.pages.get(from, Box::pin(async move { survey(&store, from).await })).await
+    }
+
+    /// The events from a point within a large deletion.
+    pub(crate) async fn tombstones(&self, from: Point) -> Result<Arc<Batch>, Missing> {
+        self.to_hold.send_modify(|lowest| *lowest = Some(from.revision.min(lowest.unwrap_or(i64::MAX))));
+        let store = Arc::clone(&self.store);
+        let fetch = async move { page::<Changes>(&store, Command::Changes, from).await };
+        self.tombstones.get(from, Box::pin(fetch)).await
     }
 
     /// Replaces the parts of an entry by its value.
@@ -106,6 +125,8 @@ impl Feed {
 pub(crate) enum Missing {
     /// With the revision of the compaction.
     Compacted(i64),
+    /// The next tombstone was not written yet. A pause has passed since, so the reader may ask again.
+    Pending,
     Failed(Status),
 }
 
@@ -139,7 +160,7 @@ async fn follow(store: &Store, ring: &watch::Sender<Ring>, hurry: &Notify) -> Op
         store.note_answer();
         last = pushed.from.revision;
         if pushed.from == ring.borrow().next {
-            ring.send_modify(|ring| ring.add(pushed));
+            ring.send_modify(|ring| ring.add(pushed.into()));
         }
     }
 }
@@ -151,8 +172,8 @@ async fn catch_up(store: &Store, ring: &watch::Sender<Ring>, last: i64) -> Optio
         if next.revision > last {
             return Some(());
         }
-        match if next.revision > 0 { Some(changes(store, next).await) } else { None } {
-            Some(Ok(page)) if page.next > next => ring.send_modify(|ring| ring.add(page)),
+        match if next.revision > 0 { Some(survey(store, next).await) } else { None } {
+            Some(Ok(page)) => ring.send_modify(|ring| ring.add(page)),
             None | Some(Err(Missing::Compacted(_))) => {
                 ring.send_replace(Ring::at(Point::before(last + 1)));
             }
@@ -161,12 +182,40 @@ async fn catch_up(store: &Store, ring: &watch::Sender<Ring>, last: i64) -> Optio
     }
 }
 
-async fn changes(store: &Store, from: Point) -> Result<Changes, Missing> {
-    let Answer { compacted, result, .. } = store.ask(Command::Changes(from)).await?;
-    result.map_err(|refusal| match refusal {
-        Refusal::Compacted => Missing::Compacted(compacted),
-        other => failure::refused(other).into(),
-    })
+/// A service that is not upgraded writes all tombstones at once, and they pass through the ring.
+async fn survey(store: &Store, from: Point) -> Result<Batch, Missing> {
+    if store.is_upgraded().await? {
+        page::<Survey>(store, Command::Survey, from).await
+    } else {
+        page::<Changes>(store, Command::Changes, from).await
+    }
+}
+
+/// It ends after `from`. A cache keeps no failure, and all its readers share the pause.
+async fn page<T: BorshDeserialize + Into<Batch>>(
+    store: &Store,
+    command: fn(Point) -> Command,
+    from: Point,
+) -> Result<Batch, Missing> {
+    let Answer { compacted, result, .. } = store.ask::<T>(command(from)).await?;
+    match result.map(T::into) {
+        Ok(batch) if batch.next > from => Ok(batch),
+        Ok(_) => {
+            sleep(PAUSE).await;
+            Err(Missing::Pending)
+        }
+        Err(Refusal::Compacted) => Err(Missing::Compacted(compacted)),
+        Err(other) => Err(failure::refused(other).into()),
+    }
+}
+
+/// A compaction must not end a watcher that keeps reading a large deletion. A stalled stream holds nothing.
+async fn hold_tombstones(store: Arc<Store>, to_hold: watch::Sender<Option<i64>>) {
+    while to_hold.subscribe().wait_for(Option::is_some).await.is_ok() {
+        let revision = to_hold.send_replace(None).expect("only this task clears it");
+        // The state before it has the previous values.
+        holds::during(&store, revision - 1, sleep(HOLD)).await;
+    }
 }
 
 async fn detect_silence(store: Arc<Store>, is_silent: watch::Sender<bool>) {

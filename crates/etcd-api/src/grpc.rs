@@ -28,7 +28,7 @@ pub(crate) fn routes(api: &Arc<Api>) -> Router {
     let mut router = Router::new();
     for &(method, service, _) in METHODS {
         let handler = move |State(api), request: Request| respond(api, method, request);
-        router = router.route(&format!("/{}.{service}/{method:?}", package(service)), post(handler));
+        router = router.route(&format!("/{}.{service}/{}", package(service), method.name()), post(handler));
     }
     router.fallback(not_found).with_state(Arc::clone(api))
 }
@@ -38,9 +38,15 @@ async fn respond(api: Arc<Api>, method: Method, request: Request) -> Response {
     let responded = async {
         if method.is_streamed() {
             let requests = Streaming::new_request(Encoded, body, None, Some(STREAMED_BYTES_MAX));
-            return Ok(response(api.open(method, &head, requests.boxed())?));
+            let mut responses = Box::pin(api.open(method, &head, requests.boxed())?.peekable());
+            if matches!(method, Method::LeaseKeepAlive) {
+                // etcd sends the head with the first renewal. A test of npm's `etcd3` loses an earlier one.
+                responses.as_mut().peek().await;
+            }
+            return Ok(response(responses));
         }
-        let (request, part) = api.read(method, body).await.map(|(bytes, part)| (unframed(&bytes), part))?;
+        let (request, part) =
+            api.read(method, &head, body).await.map(|(bytes, part)| (unframed(&bytes), part))?;
         let (message, claim) = api.call(method, &head, request?, part).await?;
         Ok(response(stream::iter([Ok(claim.hold(message))]).boxed()))
     };

@@ -1,30 +1,32 @@
-//! Copies the keys of a running etcd at one revision, and their leases.
+//! Copies an etcd at one revision into a store. The store keeps the source and the position of the copy, so a
+//! further run continues there.
 
-use std::collections::BTreeSet;
+mod connection;
+mod entries;
+mod file;
+mod running;
+mod target;
+
 use std::sync::Arc;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
-use prost::Message;
 use serde::Serialize;
-use smr_etcd_store::{Command, Entry, KEY_BYTES_MAX, Point, Terms};
+use smr_etcd_store::{Entry, Origin, Position, Progress};
 use smr_gateway::Gateway;
-use smr_proto::etcd::{
-    KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Nothing, RangeRequest,
-    RangeResponse,
-};
-use tonic::{Code, Status};
+use tonic::Code;
 
-use crate::source::Source;
+pub use self::file::SnapshotFile;
+pub use self::running::Running;
+use self::target::{Target, refused};
+use crate::schema::Metadata;
 use crate::store::Store;
 
-/// The bytes at which a page of the source aims. etcd counts all later keys for each, so pages are large.
-const PAGE_BYTES: usize = 16 << 20;
-
-/// A command takes further entries until it has so many bytes.
-const COMMAND_BYTES: usize = 128 << 10;
-
-/// Most calls in progress.
-const CALLS_MAX: usize = 16;
+/// The etcd from which an [`import`] reads.
+pub enum Source {
+    /// Its API gives no passwords, so this copies no users and roles.
+    Running(Running),
+    /// A snapshot, or the file of a member.
+    File(SnapshotFile),
+}
 
 /// How far an import has come.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -35,8 +37,14 @@ pub struct Imported {
     pub source_keys: u64,
     /// Those that were copied.
     pub keys: u64,
+    /// Those of them that earlier runs have copied.
+    pub earlier_keys: u64,
     /// The leases that were copied.
     pub leases: u64,
+    /// The users that were copied.
+    pub users: usize,
+    /// The roles that were copied.
+    pub roles: usize,
     /// That of the store at the end.
     pub revision: i64,
 }
@@ -46,103 +54,105 @@ pub struct Imported {
 pub struct ImportError {
     /// In words.
     pub why: String,
-    /// Whether the store may have a part of the keys. It serves no client then.
-    pub has_begun: bool,
+    /// What it has left behind.
+    pub store: Aftermath,
 }
 
-/// Fills a store that was never used. It is closed until it has all keys.
+/// The store after an import has failed.
+#[derive(Clone, Copy, Debug)]
+pub enum Aftermath {
+    /// As before.
+    Unchanged,
+    /// It serves no client, and the import can continue.
+    Resumable,
+    /// It serves no client, and its release keeps no position.
+    Unusable,
+}
+
+/// Fills a store that was never used, or continues to. It is closed until it has all keys.
 ///
 /// # Errors
 /// The source or the service refuses, or does not answer.
 pub async fn import(
     gateway: Gateway,
-    source: &Source,
+    source: Source,
     on_progress: impl FnMut(Imported),
 ) -> Result<Imported, ImportError> {
-    let store = Store::new(Arc::new(gateway));
-    let imported = async {
-        let first = page(source, vec![0], 0, 1).await.map_err(|why| ImportError { why, has_begun: false })?;
-        let begun = store.call::<()>(Command::BeginImport).await;
-        begun.map_err(|it| ImportError { has_begun: it.code() == Code::Unavailable, why: of_store(it) })?;
-        copy(&store, source, first, on_progress).await.map_err(|why| ImportError { why, has_begun: true })
-    };
-    let imported = imported.await;
+    let (store, mut aftermath) = (Store::new(Arc::new(gateway)), Aftermath::Unchanged);
+    let imported = copy(&store, source, &mut aftermath, on_progress).await;
     store.gateway.close().await;
-    imported
+    imported.map_err(|why| ImportError { why, store: aftermath })
 }
 
 async fn copy(
     store: &Store,
-    source: &Source,
-    mut read: RangeResponse,
+    mut source: Source,
+    aftermath: &mut Aftermath,
     mut on_progress: impl FnMut(Imported),
 ) -> Result<Imported, String> {
-    let revision = read.header.unwrap_or_default().revision;
-    let mut done =
-        Imported { source_revision: revision, source_keys: read.count.unsigned_abs(), ..Imported::default() };
-    let listed: LeaseLeasesResponse =
-        source.call("/etcdserverpb.Lease/LeaseLeases", &Nothing {}).await.map_err(of_source)?;
-    let mut leases = BTreeSet::from_iter(listed.leases.iter().map(|lease| lease.id));
-    loop {
-        let (count, bytes) = (read.kvs.len(), read.encoded_len());
-        let next = read.kvs.last().filter(|_| read.more).map(|last| [&last.key[..], &[0]].concat());
-        leases.extend(read.kvs.iter().map(|kv| kv.lease).filter(|id| *id != 0));
-        let calls = stream::iter(commands(read.kvs)?).map(|command| store.call::<()>(command));
-        calls.buffer_unordered(CALLS_MAX).map_ok(drop).try_collect::<()>().await.map_err(of_store)?;
-        done.keys += count as u64;
-        on_progress(done);
-        let Some(next) = next else { break };
-        read = page(source, next, revision, (count * PAGE_BYTES / bytes).clamp(1, 4 * count)).await?;
+    let mut target = Target::new(store).await?;
+    let open = target.progress().await?.filter(|it| it.position.is_some()).map(|it| it.origin);
+    if open.is_some() {
+        *aftermath = Aftermath::Resumable;
     }
-    let terms = stream::iter(leases).map(|id| terms(store, source, id));
-    let leases: Vec<Terms> = terms.buffered(CALLS_MAX).try_collect().await?;
-    done.leases = leases.len() as u64;
-    ((), done.revision) = store.call(Command::EndImport { revision, leases }).await.map_err(of_store)?;
-    Ok(done)
+    let origin = source.origin(open).await?;
+    if let Some(Origin { revision, keys, .. }) = open.filter(|open| *open != origin) {
+        return Err(format!("the import began with another source, of {keys} keys at revision {revision}"));
+    }
+    let Metadata { leases, accounts, .. } = source.metadata().await?;
+    target.check(&accounts)?;
+    let begun = target.begin(origin).await;
+    if begun.as_ref().err().is_none_or(|status| status.code() == Code::Unavailable) {
+        *aftermath = if target.is_upgraded { Aftermath::Resumable } else { Aftermath::Unusable };
+    }
+    begun.map_err(refused)?;
+    let first = Progress { origin, position: Some(Position::default()), leases: 0 };
+    let progress = target.progress().await?.unwrap_or(first);
+    let done = Imported {
+        source_revision: origin.revision,
+        source_keys: origin.keys,
+        keys: origin.keys,
+        earlier_keys: progress.position.as_ref().map_or(origin.keys, |it| it.keys),
+        leases: progress.leases,
+        users: accounts.users.len(),
+        roles: accounts.roles.len(),
+        revision: origin.revision + 1,
+    };
+    let Some(mut position) = progress.position else { return Ok(done) };
+    target.add_leases(leases).await?;
+    while position.keys < origin.keys {
+        on_progress(Imported { keys: position.keys, ..done });
+        let entries = source.page(origin, &position).await?;
+        let last_key = entries.last().ok_or("etcd has fewer keys than it has counted")?.key.clone();
+        position = Position { keys: position.keys + entries.len() as u64, last_key };
+        target.add_keys(entries, &position).await?;
+    }
+    target.add_accounts(accounts).await?;
+    Ok(Imported { leases: target.end(origin).await?, ..done })
 }
 
-async fn page(source: &Source, key: Vec<u8>, revision: i64, limit: usize) -> Result<RangeResponse, String> {
-    let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-    let request = RangeRequest { key, range_end: vec![0], revision, limit, ..RangeRequest::default() };
-    source.call("/etcdserverpb.KV/Range", &request).await.map_err(of_source)
-}
-
-fn commands(kvs: Vec<KeyValue>) -> Result<Vec<Command>, String> {
-    let (mut commands, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for KeyValue { key, create_revision: created, mod_revision, version, value, lease } in kvs {
-        if key.len() > KEY_BYTES_MAX {
-            return Err(format!(
-                "the key {}... has more than {KEY_BYTES_MAX} bytes",
-                key[..40].escape_ascii()
-            ));
-        }
-        let entry =
-            Entry { key, created, modified: Point::before(mod_revision), version, lease, value, parts: 0 };
-        bytes += smr_wire::encoded_len(&entry);
-        entries.push(entry);
-        if bytes >= COMMAND_BYTES {
-            commands.push(Command::Import(std::mem::take(&mut entries)));
-            bytes = 0;
+impl Source {
+    /// `open` is that of an import that has begun.
+    async fn origin(&self, open: Option<Origin>) -> Result<Origin, String> {
+        match self {
+            Source::Running(etcd) => etcd.origin(open.map(|it| it.revision)).await,
+            Source::File(file) => Ok(file.origin),
         }
     }
-    commands.push(Command::Import(entries));
-    Ok(commands)
-}
 
-/// A lease that has ended meanwhile has the time 0, so its keys soon go here too.
-async fn terms(store: &Store, source: &Source, id: i64) -> Result<Terms, String> {
-    let request = LeaseTimeToLiveRequest { id, keys: false };
-    let lease: LeaseTimeToLiveResponse =
-        source.call("/etcdserverpb.Lease/LeaseTimeToLive", &request).await.map_err(of_source)?;
-    Ok(Terms { id, ttl_s: lease.granted_ttl, margin_ms: store.margin_ms() })
-}
+    async fn metadata(&mut self) -> Result<Metadata, String> {
+        match self {
+            Source::Running(etcd) => Ok(Metadata { leases: etcd.leases().await?, ..Metadata::default() }),
+            Source::File(file) => Ok(std::mem::take(&mut *file.metadata)),
+        }
+    }
 
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn of_source(status: Status) -> String {
-    format!("etcd cannot be read: {}", smr_text::untrusted::one_line(status.message()))
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn of_store(status: Status) -> String {
-    format!("the service does not take the keys: {}", status.message())
+    async fn page(&mut self, origin: Origin, from: &Position) -> Result<Vec<Entry>, String> {
+        match self {
+            Source::Running(etcd) => etcd.page(origin.revision, from).await,
+            Source::File(file) => {
+                file.page(from).map_err(|error| format!("the file cannot be read: {error}"))
+            }
+        }
+    }
 }

@@ -2,8 +2,8 @@
 //! for each response.
 
 use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -16,18 +16,13 @@ use futures_util::{Stream, StreamExt, stream};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions};
 use serde_json::{Value, json};
-use smr_etcd_store::Command;
-use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use crate::api::Api;
-use crate::failure;
 use crate::methods::{METHODS, Method, VERSION};
 use crate::pieces::{pieces, with_room};
 use crate::room::aside;
-
-/// Time in which a healthy service answers.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::{alarms, failure};
 
 const PREFIXES: [&str; 2] = ["/v3/", "/v3beta/"];
 
@@ -48,14 +43,14 @@ fn types(service: &str, method: Method) -> MethodDescriptor {
     static POOL: LazyLock<DescriptorPool> =
         LazyLock::new(|| DescriptorPool::decode(smr_proto::ETCD_DESCRIPTORS).expect("they are generated"));
     let service = POOL.get_service_by_name(&format!("etcdserverpb.{service}"));
-    let found = service.and_then(|service| service.methods().find(|it| it.name() == format!("{method:?}")));
+    let found = service.and_then(|service| service.methods().find(|it| it.name() == method.name()));
     found.expect("the definitions have each method")
 }
 
 async fn respond(api: Arc<Api>, method: Method, types: MethodDescriptor, request: Request) -> Response {
     let responded = async {
         let (head, body) = request.into_parts();
-        let (body, part) = api.read(method, body).await?;
+        let (body, part) = api.read(method, &head, body).await?;
         let requests = requests(&types, &body)?;
         drop(body);
         if !method.is_streamed() {
@@ -65,13 +60,19 @@ async fn respond(api: Arc<Api>, method: Method, types: MethodDescriptor, request
             let length = [(CONTENT_LENGTH, text.len())];
             return Ok((length, in_pieces(stream::iter([claim.hold(text.into_bytes())]))).into_response());
         }
-        let responses = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?;
+        let mut responses = api.open(method, &head, stream::iter(requests).map(Ok).boxed())?.peekable();
+        // The head of the others must not wait for an event.
+        if !matches!(method, Method::Watch | Method::Observe)
+            && let Some(Err(status)) = Pin::new(&mut responses).peek().await
+        {
+            return Ok(document(http_code(status), last_line(status)));
+        }
         Ok(in_pieces(responses.map(move |response| match response {
             Ok(response) => {
                 let line = aside(response.len(), || format!("{{\"result\":{}}}\n", text(&types, &response)));
                 with_room(line.into_bytes(), response)
             }
-            Err(status) => format!("{}\n", json!({ "error": error(&status) })).into(),
+            Err(status) => last_line(&status).into(),
         })))
     };
     responded.await.unwrap_or_else(|status| refuse(&status))
@@ -87,18 +88,16 @@ async fn version() -> Response {
     document(StatusCode::OK, versions.to_string())
 }
 
-async fn health(State(api): State<Arc<Api>>) -> Response {
-    let before = api.store.activity();
-    let answer = timeout(HEALTH_TIMEOUT, api.store.call::<()>(Command::Revision)).await;
-    let (code, reason) = match answer.unwrap_or_else(|_| Err(api.store.unanswered(before))) {
-        Ok(_) => (StatusCode::OK, String::new()),
-        Err(status) => (StatusCode::SERVICE_UNAVAILABLE, status.message().to_owned()),
+async fn health(State(api): State<Arc<Api>>, uri: Uri) -> Response {
+    let (code, reason) = match alarms::health(&api.store, uri.query().unwrap_or_default()).await {
+        Ok(()) => (StatusCode::OK, String::new()),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason),
     };
     document(code, json!({ "health": code.is_success().to_string(), "reason": reason }).to_string())
 }
 
 async fn ready(api: State<Arc<Api>>) -> Response {
-    let health = health(api).await;
+    let health = health(api, Uri::from_static("/health?exclude=NOSPACE")).await;
     if health.status().is_success() { "ok\n".into_response() } else { health }
 }
 
@@ -130,9 +129,18 @@ fn error(status: &Status) -> Value {
     json!({ "code": i32::from(status.code()), "message": status.message() })
 }
 
+fn last_line(status: &Status) -> String {
+    format!("{}\n", json!({ "error": error(status) }))
+}
+
 fn refuse(status: &Status) -> Response {
-    let code = match status.code() {
+    document(http_code(status), error(status).to_string())
+}
+
+fn http_code(status: &Status) -> StatusCode {
+    match status.code() {
         Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::NotFound => StatusCode::NOT_FOUND,
         Code::Aborted => StatusCode::CONFLICT,
@@ -140,8 +148,7 @@ fn refuse(status: &Status) -> Response {
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
         Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
-    };
-    document(code, error(status).to_string())
+    }
 }
 
 fn document(code: StatusCode, body: impl Into<Body>) -> Response {

@@ -18,10 +18,16 @@ use tonic::Status;
 use crate::lists::{self, ranged, wanted};
 use crate::room::{Claim, Expected, aside};
 use crate::store::Store;
-use crate::{check, failure, scans};
+use crate::{check, failure, holds, relists, scans};
 
 /// A transaction can list the whole store many times. Its response ends beyond so many bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
+
+/// Most memory for a range on the strength of an estimate.
+const RESERVED_BYTES_MAX: usize = 256 << 20;
+
+/// Room for the header and the count of a response.
+const FRAME_BYTES: usize = 64;
 
 /// Returns the encoded response. Concatenated messages merge, so each page is encoded as it arrives.
 pub(crate) async fn range(
@@ -30,11 +36,23 @@ pub(crate) async fn range(
     request: RangeRequest,
 ) -> Result<Vec<u8>, Status> {
     check::range(&request)?;
+    let serializable = request.serializable.then(|| store.for_serializable_reads());
+    let store = serializable.as_ref().unwrap_or(store);
     let range = wanted(&request);
     let limit = range.limit;
     let size = |listing: &Listing| lists::expected(slice::from_ref(listing), limit);
     let (listing, revision) = read_in_turn(claim, || scans::first(store, &range), size).await?;
-    let (count, mut bytes) = (listing.count.cast_signed(), Vec::new());
+    let (count, expected) = (listing.count.cast_signed(), size(&listing).bytes);
+    if relists::applies(&request, &listing, expected)
+        && let Some(rows) = Box::pin(relists::rows(store, &request, &listing, expected)).await?
+    {
+        let frame = RangeResponse { header: store.header(revision), count, ..RangeResponse::default() }
+            .encode_to_vec();
+        let parts = std::iter::once(&frame[..]).chain(rows.by_key.values().map(|row| &row[..]));
+        return Ok(aside(expected, || Vec::from_iter(parts).concat()));
+    }
+    // A vector that grows would copy a long list again and again.
+    let mut bytes = Vec::with_capacity(expected.min(RESERVED_BYTES_MAX) + FRAME_BYTES);
     let mut append = |part: RangeResponse| {
         let length = part.encoded_len();
         bytes.reserve(length);
@@ -44,6 +62,8 @@ pub(crate) async fn range(
     let page = |kvs| append(RangeResponse { header: header.take(), kvs, ..RangeResponse::default() });
     let more = ranged(store, &request, listing, page).await?;
     append(RangeResponse { more, count, ..RangeResponse::default() });
+    // Only its length counts in its room.
+    bytes.shrink_to(2 * bytes.len() + FRAME_BYTES);
     Ok(bytes)
 }
 
@@ -68,14 +88,17 @@ pub(crate) async fn write(
             && !claim.enter(size(&executed))
         {
             // The write has had its effect, so no failure may say otherwise.
-            claim.wait().await.map_err(|_| failure::timed_out())?;
+            Box::pin(holds::during(store, revision - 1, claim.wait()))
+                .await
+                .map_err(|_| failure::timed_out())?;
         }
         (executed, revision)
     };
+    let oldest = listings.iter().map(|it| it.at.revision - 1).min().unwrap_or(revision);
     let mut results =
         Results { store, branches: branches.into_iter(), listings: listings.into_iter(), bytes: 0 };
     let header = store.header(revision);
-    let response = results.respond(&request).await?;
+    let response = holds::during(store, oldest, results.respond(&request)).await?;
     Ok(aside(response.encoded_len(), || match response {
         Response::ResponseRange(it) => RangeResponse { header, ..it }.encode_to_vec(),
         Response::ResponsePut(it) => PutResponse { header, ..it }.encode_to_vec(),

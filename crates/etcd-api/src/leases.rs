@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use prost::Message;
-use smr_etcd_store::{Command, Leased, Page, Refusal, Terms};
+use smr_etcd_store::{Command, Leased, Page, RENEWED_MAX, Refusal, Terms};
 use smr_proto::etcd::{
     LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
@@ -20,6 +20,9 @@ use crate::store::{Answer, RENEWALS_MAX, Store};
 
 /// Most leases of a stream that wait for their renewal. Further requests are not read.
 const WAITING_MAX: usize = 1 << 16;
+
+/// Most batches of a stream in progress. The next one grows meanwhile.
+const BATCHES_MAX: usize = 4;
 
 pub(crate) async fn grant(store: &Store, request: LeaseGrantRequest) -> Result<LeaseResponse, Status> {
     let terms = Terms { id: request.id, ttl_s: request.ttl, margin_ms: store.margin_ms() };
@@ -35,8 +38,9 @@ pub(crate) fn keep_alive(
     let renewals =
         Renewals { store, requests, end: None, waiting: Waiting::default(), running: VecDeque::new() };
     let next = |mut it: Renewals| async { Ok::<_, Status>(it.next().await?.map(|renewed| (renewed, it))) };
-    let repeat = |(response, count)| stream::iter(std::iter::repeat_n(response, count).map(Ok));
-    stream::try_unfold(renewals, next).map_ok(repeat).try_flatten().boxed()
+    let repeat = |(response, count)| std::iter::repeat_n(response, count).map(Ok);
+    let responses = move |batch: Vec<Renewed>| stream::iter(batch.into_iter().flat_map(repeat));
+    stream::try_unfold(renewals, next).map_ok(responses).try_flatten().boxed()
 }
 
 pub(crate) async fn time_to_live(
@@ -77,19 +81,18 @@ struct Renewals {
     end: Option<Result<(), Status>>,
     waiting: Waiting,
     /// They are tasks, so a caller that does not read keeps no permit from other streams.
-    running: VecDeque<JoinHandle<Result<Renewed, Status>>>,
+    running: VecDeque<JoinHandle<Result<Vec<Renewed>, Status>>>,
 }
 
 /// An encoded response, and the number of requests that it answers.
 type Renewed = (Bytes, usize);
 
 impl Renewals {
-    async fn next(&mut self) -> Result<Option<Renewed>, Status> {
+    async fn next(&mut self) -> Result<Option<Vec<Renewed>>, Status> {
         loop {
-            while self.running.len() < RENEWALS_MAX
-                && let Some((id, count)) = self.waiting.pop()
-            {
-                self.running.push_back(tokio::spawn(renew(Arc::clone(&self.store), id, count)));
+            while self.running.len() < BATCHES_MAX && !self.waiting.order.is_empty() {
+                let batch = std::iter::from_fn(|| self.waiting.pop()).take(RENEWED_MAX).collect();
+                self.running.push_back(begin(renew(Arc::clone(&self.store), batch)));
             }
             let reads = self.end.is_none() && self.waiting.order.len() < WAITING_MAX;
             tokio::select! {
@@ -139,13 +142,41 @@ impl Waiting {
     }
 }
 
-async fn renew(store: Arc<Store>, id: i64, count: usize) -> Result<Renewed, Status> {
+/// Polls `work` once before it becomes a task. A later revocation would overtake a queued task.
+fn begin<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    let mut work = Box::pin(work);
+    match work.as_mut().now_or_never() {
+        Some(output) => tokio::spawn(std::future::ready(output)),
+        None => tokio::spawn(work),
+    }
+}
+
+/// Each lease of `batch` has the number of its requests.
+async fn renew(store: Arc<Store>, batch: Vec<(i64, usize)>) -> Result<Vec<Renewed>, Status> {
+    let ids = Vec::from_iter(batch.iter().map(|it| it.0));
+    let responses = if ids.len() > 1 && store.is_upgraded().await? {
+        renew_all(&store, ids).await?
+    } else {
+        let each = stream::iter(ids).map(|id| renew_one(&store, id));
+        each.buffered(RENEWALS_MAX / BATCHES_MAX).try_collect().await?
+    };
+    Ok(responses.iter().zip(batch).map(|(it, (_, count))| (it.encode_to_vec().into(), count)).collect())
+}
+
+async fn renew_all(store: &Store, ids: Vec<i64>) -> Result<Vec<LeaseResponse>, Status> {
+    let _permit = store.renewals.acquire().await;
+    let command = Command::RenewAll { ids: ids.clone(), margin_ms: store.margin_ms() };
+    let (ttls_s, revision) = Box::pin(store.call::<Vec<i64>>(command)).await?;
+    let header = store.header(revision);
+    Ok(ids.into_iter().zip(ttls_s).map(|(id, ttl)| LeaseResponse { header, id, ttl }).collect())
+}
+
+async fn renew_one(store: &Store, id: i64) -> Result<LeaseResponse, Status> {
     let _permit = store.renewals.acquire().await;
     // The box keeps a task small while it waits for its permit.
     let answer = Box::pin(store.ask(Command::Renew { id, margin_ms: store.margin_ms() })).await?;
     let (terms, revision) = found::<Terms>(answer)?;
-    let ttl = terms.map_or(0, |terms| terms.ttl_s);
-    Ok((LeaseResponse { header: store.header(revision), id, ttl }.encode_to_vec().into(), count))
+    Ok(LeaseResponse { header: store.header(revision), id, ttl: terms.map_or(0, |terms| terms.ttl_s) })
 }
 
 fn found<T>(Answer { revision, result, .. }: Answer<T>) -> Result<(Option<T>, i64), Status> {

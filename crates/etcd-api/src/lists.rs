@@ -7,8 +7,8 @@ use smr_proto::etcd::{KeyValue, RangeRequest};
 use tonic::Status;
 
 use crate::room::Expected;
-use crate::scans;
 use crate::store::Store;
+use crate::{holds, scans};
 
 /// The guess for an entry that has not fitted into an empty page.
 const UNSEEN_BYTES: usize = 16 << 10;
@@ -29,6 +29,15 @@ pub(crate) fn wanted(request: &RangeRequest) -> Range {
         limit,
         has_values: !request.keys_only || target == SortTarget::Value,
     }
+}
+
+/// Whether it asks for all entries of its span, whole and in the order of their keys.
+pub(crate) fn is_plain(request: &RangeRequest) -> bool {
+    is_in_order(request)
+        && request.limit <= 0
+        && !request.keys_only
+        && !request.count_only
+        && filters(request) == [0; 4]
 }
 
 /// Passes the entries of a response to `emit`, in order. Returns whether the limit has left some out.
@@ -56,7 +65,7 @@ pub(crate) async fn ranged(
         }
         emit(kvs);
     };
-    if request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend {
+    if is_in_order(request) {
         pages(store, range, listing, passes, show).await?;
     } else {
         let mut kvs = Vec::new();
@@ -86,14 +95,31 @@ pub(crate) fn expected(listings: &[Listing], limit: u64) -> Expected {
         let average = known.checked_div(page.items.len()).unwrap_or(UNSEEN_BYTES);
         known.saturating_add(missing.saturating_mul(average))
     };
-    let is_whole = |it: &Listing| !it.entries.is_cut && it.entries.items.iter().all(|entry| entry.parts == 0);
     Expected {
         bytes: listings.iter().map(bytes).fold(0, usize::saturating_add),
         is_whole: listings.iter().all(is_whole),
     }
 }
 
+/// Whether nothing has to be fetched for it.
+fn is_whole(listing: &Listing) -> bool {
+    !listing.entries.is_cut && listing.entries.items.iter().all(|entry| entry.parts == 0)
+}
+
 async fn pages(
+    store: &Store,
+    range: Range,
+    listing: Listing,
+    passes: impl Fn(&Entry) -> bool,
+    emit: impl FnMut(Vec<KeyValue>),
+) -> Result<(), Status> {
+    if is_whole(&listing) {
+        return fetch(store, range, listing, passes, emit).await;
+    }
+    Box::pin(holds::during(store, listing.at.revision - 1, fetch(store, range, listing, passes, emit))).await
+}
+
+async fn fetch(
     store: &Store,
     mut range: Range,
     Listing { at, entries: page, .. }: Listing,
@@ -107,8 +133,12 @@ async fn pages(
         emit(store.key_values(entries).await?);
         let Some(key) = next else { return Ok(()) };
         range.span.key = key;
-        (entries, next) = scans::rest(store, &range, at).await?;
+        (entries, next) = Box::pin(scans::rest(store, &range, at)).await?;
     }
+}
+
+fn is_in_order(request: &RangeRequest) -> bool {
+    request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
 fn sort(kvs: &mut [KeyValue], request: &RangeRequest) {

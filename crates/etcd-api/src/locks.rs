@@ -1,13 +1,12 @@
 //! The calls that wait for the first position of a [`queue`]: Lock and Campaign. Each waits only for the key
 //! before its own. It runs as a task, which removes its key if the caller has gone.
+//! It joins with the caller's rights. It waits and leaves as the gateway, since a token may end meanwhile.
 
 use std::sync::Arc;
 
 use prost::Message;
 use smr_gateway::Part;
-use smr_proto::etcd::{
-    CampaignRequest, CampaignResponse, Header, KeyValue, LeaderKey, LockRequest, LockResponse,
-};
+use smr_proto::etcd::{CampaignRequest, CampaignResponse, Header, LeaderKey, LockRequest, LockResponse};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tonic::Status;
 
@@ -15,6 +14,7 @@ use crate::deletions::Deletions;
 use crate::failure;
 use crate::feed::Feeds;
 use crate::queue::{self, Joined};
+use crate::rosters::Rosters;
 use crate::store::Store;
 
 /// Most waiters. They do not count as requests in progress.
@@ -30,6 +30,7 @@ pub(crate) struct Locks {
     store: Arc<Store>,
     feeds: Arc<Feeds>,
     deletions: Deletions,
+    rosters: Rosters,
     waiters: Semaphore,
     lists: Semaphore,
     is_stopped: watch::Receiver<bool>,
@@ -48,6 +49,7 @@ impl Locks {
             store,
             feeds,
             deletions: Deletions::default(),
+            rosters: Rosters::default(),
             waiters: Semaphore::new(WAITERS_MAX),
             lists: Semaphore::new(LISTS_MAX),
             is_stopped,
@@ -55,34 +57,46 @@ impl Locks {
     }
 
     /// The encoded response. The part of the request's `body` is freed before the wait.
-    pub(crate) async fn acquire(self: Arc<Self>, contest: Contest, body: Part) -> Result<Vec<u8>, Status> {
+    pub(crate) async fn acquire(
+        self: Arc<Self>,
+        store: Store,
+        contest: Contest,
+        body: Part,
+    ) -> Result<Vec<u8>, Status> {
         let (mut caller, response) = oneshot::channel();
         tokio::spawn(async move {
-            let result = self.serve(contest, body, &mut caller).await;
+            let result = self.serve(&store, contest, body, &mut caller).await;
             let _unread = caller.send(result.map_err(failure::of_queue));
         });
         response.await.map_err(|_| failure::stopped())?
     }
 
-    async fn serve(&self, contest: Contest, body: Part, caller: &mut Caller) -> Result<Vec<u8>, Status> {
+    async fn serve(
+        &self,
+        store: &Store,
+        contest: Contest,
+        body: Part,
+        caller: &mut Caller,
+    ) -> Result<Vec<u8>, Status> {
         let (Contest::Lock(LockRequest { name, .. }) | Contest::Campaign(CampaignRequest { name, .. })) =
             &contest;
         let weight = u32::try_from(1 + name.len() / NAME_BYTES).map_err(|_| failure::too_large())?;
         let _permit = self.waiters.try_acquire_many(weight).map_err(|_| failure::too_many_requests())?;
         Ok(match contest {
-            Contest::Lock(request) => self.lock(request, body, caller).await?.encode_to_vec(),
-            Contest::Campaign(request) => self.campaign(request, body, caller).await?.encode_to_vec(),
+            Contest::Lock(request) => self.lock(store, request, body, caller).await?.encode_to_vec(),
+            Contest::Campaign(request) => self.campaign(store, request, body, caller).await?.encode_to_vec(),
         })
     }
 
     async fn lock(
         &self,
+        store: &Store,
         request: LockRequest,
         body: Part,
         caller: &mut Caller,
     ) -> Result<LockResponse, Status> {
         let request = CampaignRequest { name: request.name, lease: request.lease, value: Vec::new() };
-        let Joined { mut header, contender, is_first, .. } = self.join(request, caller).await?;
+        let Joined { mut header, contender, is_first, .. } = self.join(store, request, caller).await?;
         drop(body);
         if !is_first {
             header = Some(self.wait(&contender, caller).await?);
@@ -92,14 +106,15 @@ impl Locks {
 
     async fn campaign(
         &self,
+        store: &Store,
         request: CampaignRequest,
         body: Part,
         caller: &mut Caller,
     ) -> Result<CampaignResponse, Status> {
         let value = request.value.clone();
-        let Joined { header, contender, is_first, previous } = self.join(request, caller).await?;
+        let Joined { header, contender, is_first, previous } = self.join(store, request, caller).await?;
         if let Some(value) = previous.is_some_and(|previous| previous != value).then_some(value) {
-            self.or_leave(&contender, queue::proclaim(&self.store, &contender, value).await).await?;
+            self.or_leave(&contender, queue::proclaim(store, &contender, value).await).await?;
         }
         drop(body);
         if !is_first {
@@ -108,14 +123,9 @@ impl Locks {
         Ok(CampaignResponse { header, leader: Some(contender) })
     }
 
-    async fn join(&self, request: CampaignRequest, caller: &Caller) -> Result<Joined, Status> {
+    async fn join(&self, store: &Store, request: CampaignRequest, caller: &Caller) -> Result<Joined, Status> {
         let _turn = self.lists.acquire().await;
-        if caller.is_closed() { Err(failure::cancelled()) } else { queue::join(&self.store, request).await }
-    }
-
-    async fn predecessor(&self, contender: &LeaderKey) -> Result<Option<KeyValue>, Status> {
-        let _turn = self.lists.acquire().await;
-        queue::predecessor(&self.store, contender).await
+        if caller.is_closed() { Err(failure::cancelled()) } else { queue::join(store, request).await }
     }
 
     /// Fails if the key is gone at its turn. etcd lets such a Campaign succeed, beside the next leader.
@@ -133,11 +143,25 @@ impl Locks {
     /// Returns when all older keys are deleted. `None` if the key of `contender` is deleted too.
     async fn advance(&self, contender: &LeaderKey) -> Result<Option<Header>, Status> {
         let (store, feed) = (&self.store, self.feeds.join(&self.store));
-        while let Some(older) = self.predecessor(contender).await? {
+        let list = || async {
+            let _turn = self.lists.acquire().await;
+            Box::pin(queue::list(store, &contender.name)).await
+        };
+        let roster = self.rosters.join(&contender.name);
+        roster.refresh(contender.rev, list()).await?;
+        while let Some(older) = roster.predecessor(contender.rev) {
             let mut deletion = self.deletions.subscribe(&older.key);
-            while queue::confirm(store, &older.key, older.create_revision).await?.is_some() {
+            let confirm = || queue::confirm(store, &older.key, older.created);
+            if confirm().await?.is_none() {
+                // Any number of keys may have gone without a waiter of this gateway behind them.
+                roster.refresh(store.revision(), list()).await?;
+            } else {
                 deletion.next(&feed).await;
+                while confirm().await?.is_some() {
+                    deletion.next(&feed).await;
+                }
             }
+            roster.remove(&older);
         }
         queue::confirm(store, &contender.key, contender.rev).await
     }

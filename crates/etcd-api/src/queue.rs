@@ -7,8 +7,8 @@ use smr_proto::etcd::range_request::{SortOrder, SortTarget};
 use smr_proto::etcd::request_op::Request;
 use smr_proto::etcd::response_op::Response;
 use smr_proto::etcd::{
-    CampaignRequest, Compare, DeleteRangeRequest, Done, Header, KeyValue, LeaderKey, LeaderResponse,
-    LeaseGrantRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
+    CampaignRequest, Compare, DeleteRangeRequest, Done, Header, LeaderKey, LeaderResponse, LeaseGrantRequest,
+    PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
 };
 use tonic::Status;
 
@@ -32,11 +32,13 @@ pub(crate) struct Joined {
 pub(crate) async fn join(store: &Store, request: CampaignRequest) -> Result<Joined, Status> {
     let CampaignRequest { name, lease, value } = request;
     let lease = or_granted(store, lease).await?;
-    let (key, first) =
-        (key(&name, lease), op(Request::RequestRange(RangeRequest { keys_only: true, ..first(&name) })));
+    let key = key(&name, lease);
+    // A new key is the first only if it is alone, and a count is cheaper than a list.
+    let count = op(Request::RequestRange(RangeRequest { count_only: true, ..all(&name) }));
+    let first = op(Request::RequestRange(RangeRequest { keys_only: true, ..first(&name) }));
     let request = TxnRequest {
         compare: vec![created_at(&key, 0)],
-        success: vec![put(&key, value, lease), first.clone()],
+        success: vec![put(&key, value, lease), count],
         failure: vec![
             op(Request::RequestRange(RangeRequest { key: key.clone(), ..Default::default() })),
             first,
@@ -44,15 +46,15 @@ pub(crate) async fn join(store: &Store, request: CampaignRequest) -> Result<Join
     };
     let TxnResponse { header, responses, .. } = txn(store, request).await?;
     let mut found = responses.into_iter().map(|op| match op.response {
-        Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
-        _ => None,
+        Some(Response::ResponseRange(range)) => range,
+        _ => RangeResponse::default(),
     });
-    let (own, first) = (found.next().flatten(), found.next().flatten());
+    let (own, queue) = (found.next().and_then(|mut own| own.kvs.pop()), found.next().unwrap_or_default());
     let rev = own.as_ref().map_or(header.unwrap_or_default().revision, |own| own.create_revision);
     Ok(Joined {
         header,
         contender: LeaderKey { name, key, rev, lease },
-        is_first: first.is_some_and(|first| first.create_revision == rev),
+        is_first: queue.kvs.first().map_or(queue.count == 1, |first| first.create_revision == rev),
         previous: own.map(|own| own.value),
     })
 }
@@ -81,15 +83,8 @@ pub(crate) async fn leader(
     find(store, claim, first(name)).await
 }
 
-/// The youngest key that is older than that of `contender`.
-pub(crate) async fn predecessor(store: &Store, contender: &LeaderKey) -> Result<Option<KeyValue>, Status> {
-    let request = RangeRequest {
-        sort_order: SortOrder::Descend.into(),
-        max_create_revision: contender.rev - 1,
-        keys_only: true,
-        ..first(&contender.name)
-    };
-    Ok(find(store, None, request).await?.kv)
+pub(crate) async fn list(store: &Store, name: &[u8]) -> Result<RangeResponse, Status> {
+    range(store, None, RangeRequest { keys_only: true, ..all(name) }).await
 }
 
 /// The header of a read that still finds the key. A key that was created again has lost its position.
@@ -131,15 +126,27 @@ async fn find(
     claim: Option<&mut Claim>,
     request: RangeRequest,
 ) -> Result<LeaderResponse, Status> {
-    let encoded = kv::range(store, claim, request).await?;
-    let mut response = RangeResponse::decode(&encoded[..]).expect("it is the response to a range");
+    let mut response = range(store, claim, request).await?;
     Ok(LeaderResponse { header: response.header, kv: response.kvs.pop() })
 }
 
-fn first(name: &[u8]) -> RangeRequest {
+async fn range(
+    store: &Store,
+    claim: Option<&mut Claim>,
+    request: RangeRequest,
+) -> Result<RangeResponse, Status> {
+    let encoded = kv::range(store, claim, request).await?;
+    Ok(RangeResponse::decode(&encoded[..]).expect("it is the response to a range"))
+}
+
+fn all(name: &[u8]) -> RangeRequest {
     let (key, range_end) = span(name);
+    RangeRequest { key, range_end, ..Default::default() }
+}
+
+fn first(name: &[u8]) -> RangeRequest {
     let (sort_order, sort_target) = (SortOrder::Ascend.into(), SortTarget::Create.into());
-    RangeRequest { key, range_end, limit: 1, sort_order, sort_target, ..Default::default() }
+    RangeRequest { limit: 1, sort_order, sort_target, ..all(name) }
 }
 
 fn created_at(key: &[u8], revision: i64) -> Compare {

@@ -1,29 +1,23 @@
-//! The latest events, as a pure value. A revision may be larger than the ring, and passes through it in
-//! pages. The bounds of the keys of each such page stay longer, so watchers of other keys need not read it.
+//! The latest events, as a pure value. Of a large deletion it has only the bounds of the keys.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use smr_etcd_store::{Changes, Event, PART_BYTES, Point};
+use smr_etcd_store::{Changes, Event, PART_BYTES, Point, Survey};
 
-/// Most bytes of events.
-const EVENTS_BYTES_MAX: usize = 16 << 20;
-
-/// Most bytes of outlines.
-const OUTLINES_BYTES_MAX: usize = 4 << 20;
+/// Most bytes of the ring.
+const BYTES_MAX: usize = 16 << 20;
 
 /// A batch takes further events until it has so many bytes.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// All events from `first` to before `next`.
+/// All changes from `first` to before `next`.
 #[derive(Default)]
 pub(crate) struct Ring {
     first: Point,
     pub(crate) next: Point,
-    events: VecDeque<Arc<Event>>,
-    events_bytes: usize,
-    outlines: VecDeque<Outline>,
-    outlines_bytes: usize,
+    items: VecDeque<Item>,
+    bytes: usize,
 }
 
 impl Ring {
@@ -32,82 +26,88 @@ impl Ring {
     }
 
     /// Takes the changes that follow its last one.
-    pub(crate) fn add(&mut self, changes: Changes) {
-        if let Some(outline) = Outline::of(&changes) {
-            self.outlines_bytes += outline.bytes();
-            self.outlines.push_back(outline);
+    pub(crate) fn add(&mut self, Batch { events, next, deleted }: Batch) {
+        let deletion = deleted.map(|keys| Item::Deletion { from: self.next, next, keys });
+        for item in events.into_iter().map(Item::Event).chain(deletion) {
+            self.bytes += item.bytes();
+            self.items.push_back(item);
         }
-        self.events_bytes += changes.events.iter().map(stored_bytes).sum::<usize>();
-        self.events.extend(changes.events.into_iter().map(Arc::new));
-        self.next = changes.next;
-        self.trim();
+        self.next = next;
+        while self.bytes > BYTES_MAX
+            && let Some(oldest) = self.items.pop_front()
+        {
+            self.bytes -= oldest.bytes();
+            self.first = oldest.next();
+        }
     }
 
-    /// The events from `first` on, without a page whose keys the reader does not want. `Err` has the point
-    /// from which to read the history. That is the start of a page if possible, so that readers share it.
-    pub(crate) fn read(&self, first: Point, wants: impl Fn(&Keys) -> bool) -> Result<Batch, Point> {
-        let outline = self.outlines.get(self.outlines.partition_point(|it| it.next <= first));
-        match outline.filter(|it| it.from <= first) {
-            Some(page) if !wants(&page.keys) => Ok(Batch { events: Vec::new(), next: page.next }),
-            _ if first >= self.first => Ok(self.batch(first)),
-            // An earlier revision may be compacted.
-            Some(page) if page.from.revision == first.revision => Err(page.from),
-            _ => Err(first),
-        }
+    /// The changes from `first` on, unless the ring has dropped some of them.
+    pub(crate) fn read(&self, first: Point) -> Option<Batch> {
+        (first >= self.first).then(|| self.batch(first))
     }
 
     fn batch(&self, first: Point) -> Batch {
-        let (mut events, mut bytes) = (Vec::new(), 0);
-        for event in self.events.range(self.events.partition_point(|it| it.entry.modified < first)..) {
-            if bytes >= BATCH_BYTES {
-                return Batch { events, next: event.entry.modified };
+        let (mut batch, mut bytes) = (Batch { events: Vec::new(), next: self.next, deleted: None }, 0);
+        for item in self.items.range(self.items.partition_point(|it| it.next() <= first)..) {
+            match item {
+                Item::Event(event) if bytes < BATCH_BYTES => {
+                    bytes += whole_bytes(event);
+                    batch.events.push(Arc::clone(event));
+                }
+                Item::Event(event) => return Batch { next: event.entry.modified, ..batch },
+                Item::Deletion { from, .. } if *from > first => return Batch { next: *from, ..batch },
+                Item::Deletion { next, keys, .. } => {
+                    return Batch { next: *next, deleted: Some(Arc::clone(keys)), ..batch };
+                }
             }
-            bytes += whole_bytes(event);
-            events.push(Arc::clone(event));
         }
-        Batch { events, next: self.next }
-    }
-
-    fn trim(&mut self) {
-        while self.events_bytes > EVENTS_BYTES_MAX
-            && let Some(oldest) = self.events.pop_front()
-        {
-            self.events_bytes -= stored_bytes(&oldest);
-            self.first = self.events.front().map_or(self.next, |event| event.entry.modified);
-        }
-        while self.outlines_bytes > OUTLINES_BYTES_MAX
-            && let Some(oldest) = self.outlines.pop_front()
-        {
-            self.outlines_bytes -= oldest.bytes();
-        }
+        batch
     }
 }
 
-/// Consecutive events.
+/// Consecutive changes.
 pub(crate) struct Batch {
     pub(crate) events: Vec<Arc<Event>>,
     /// After the last one. It may lie within a revision.
     pub(crate) next: Point,
+    /// If they are those of a large deletion. The batch has no events then.
+    pub(crate) deleted: Option<Arc<Keys>>,
 }
 
-/// The lowest and the highest key of a page.
+impl From<Changes> for Batch {
+    fn from(Changes { events, next, .. }: Changes) -> Batch {
+        Batch { events: events.into_iter().map(Arc::new).collect(), next, deleted: None }
+    }
+}
+
+impl From<Survey> for Batch {
+    fn from(Survey { changes, deleted }: Survey) -> Batch {
+        Batch { deleted: deleted.map(|[lowest, highest]| Arc::new(lowest..=highest)), ..changes.into() }
+    }
+}
+
+/// The lowest and the highest key of a large deletion. That of a lease may spare keys between them.
 pub(crate) type Keys = std::ops::RangeInclusive<Vec<u8>>;
 
-/// A page that begins or ends within a revision, without its events.
-struct Outline {
-    from: Point,
-    next: Point,
-    keys: Keys,
+enum Item {
+    Event(Arc<Event>),
+    Deletion { from: Point, next: Point, keys: Arc<Keys> },
 }
 
-impl Outline {
-    fn of(&Changes { from, next, ref events }: &Changes) -> Option<Outline> {
-        let keys = (from.index > 0 || next.index > 0).then(|| events.iter().map(|it| &it.entry.key))?;
-        Some(Outline { from, next, keys: keys.clone().min()?.clone()..=keys.max()?.clone() })
+impl Item {
+    fn next(&self) -> Point {
+        match self {
+            Item::Event(event) => Point { index: event.entry.modified.index + 1, ..event.entry.modified },
+            Item::Deletion { next, .. } => *next,
+        }
     }
 
     fn bytes(&self) -> usize {
-        size_of::<Outline>() + self.keys.start().len() + self.keys.end().len()
+        let referenced = match self {
+            Item::Event(event) => stored_bytes(event),
+            Item::Deletion { keys, .. } => size_of::<Keys>() + keys.start().len() + keys.end().len(),
+        };
+        size_of::<Item>() + referenced
     }
 }
 
@@ -131,22 +131,30 @@ mod tests {
 
     use super::*;
 
+    fn at(index: u32) -> Point {
+        Point { revision: 5, index }
+    }
+
+    fn put(index: u32, bytes: usize) -> Batch {
+        let entry = Entry { value: vec![0; bytes], modified: at(index), ..Entry::default() };
+        Batch { events: vec![Arc::new(Event { entry, previous: None })], next: at(index + 1), deleted: None }
+    }
+
+    /// The number of events, the next index, and whether the batch is a deletion.
+    fn read(ring: &Ring, index: u32) -> Option<(usize, u32, bool)> {
+        ring.read(at(index)).map(|it| (it.events.len(), it.next.index, it.deleted.is_some()))
+    }
+
     #[test]
-    fn only_a_reader_of_its_keys_needs_a_page_that_the_ring_has_dropped() {
-        let at = |index| Point { revision: 5, index };
-        let event = |index| {
-            let (key, value) = ("k".into(), vec![0; 1 << 20]);
-            Event { entry: Entry { key, value, modified: at(index), ..Entry::default() }, previous: None }
-        };
+    fn a_large_deletion_is_a_batch_of_its_own_until_the_ring_drops_it() {
         let mut ring = Ring::at(at(0));
-        for n in (0..20).step_by(2) {
-            ring.add(Changes { from: at(n), next: at(n + 2), events: vec![event(n), event(n + 1)] });
-        }
-        let read = |index, key: &[u8]| {
-            ring.read(at(index), |keys| keys.contains(&key.to_vec())).map(|it| (it.events.len(), it.next))
-        };
-        assert_eq!(read(3, b"other"), Ok((0, at(4))));
-        assert_eq!(read(3, b"k"), Err(at(2)));
-        assert_eq!(read(18, b"k"), Ok((1, at(19))));
+        ring.add(put(0, 1));
+        ring.add(Batch { events: Vec::new(), next: at(9), deleted: Some(Arc::new(vec![1]..=vec![2])) });
+        ring.add(put(9, BYTES_MAX / 2));
+        let batches = [0, 1, 8, 9].map(|index| read(&ring, index).unwrap());
+        assert_eq!(batches, [(1, 1, false), (0, 9, true), (0, 9, true), (1, 10, false)]);
+        ring.add(put(10, BYTES_MAX / 2));
+        ring.add(put(11, 1));
+        assert_eq!([8, 9, 10].map(|index| read(&ring, index)), [None, None, Some((1, 11, false))]);
     }
 }

@@ -8,8 +8,7 @@ use crate::store::Store;
 
 /// The first entries and the count of all, with the revision of the store.
 pub(crate) async fn first(store: &Store, range: &Range) -> Result<(Listing, i64), Status> {
-    let is_lookup = range.span.end.is_empty() && range.revision <= 0;
-    if !is_lookup
+    if !range.is_lookup()
         && store.is_upgraded().await?
         && let Some(counted) = Box::pin(count(store, range)).await?
     {

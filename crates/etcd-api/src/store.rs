@@ -1,15 +1,19 @@
 //! Calls of the service, whose commands and replies are smaller than those of etcd. It uploads the ones in
 //! pieces, and fetches the rest of the others.
 
+mod bundles;
+mod stale;
+
+use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use borsh::BorshDeserialize;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use smr_crypto::Digest;
-use smr_etcd_store::{Command, Entry, Op, Range, Refusal, Reply, SKEW_MAX_MS};
+use smr_etcd_store::{Auth, Bundle, Caller, Command, Denial, Entry, Op, Range, Refusal, Reply, SKEW_MAX_MS};
 use smr_gateway::{Call, Code, DEADLINE, Gateway, Lane};
 use smr_proto::etcd::{Header, KeyValue};
 use smr_wire::client::{ProofKind, SESSION_WINDOW_MAX};
@@ -17,7 +21,11 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
+use self::bundles::Bundler;
+use self::stale::Stall;
 use crate::failure;
+use crate::kept_lists::KeptLists;
+use crate::membership::Membership;
 use crate::silence::Activity;
 use crate::upgrade::Upgrade;
 
@@ -36,18 +44,42 @@ const FETCHES_MAX: usize = 8;
 /// Most renewals of leases in progress. They fill one of the four sessions that all commands share.
 pub(crate) const RENEWALS_MAX: usize = SESSION_WINDOW_MAX as usize;
 
+/// The service, as one caller may use it.
+#[derive(Clone)]
 pub(crate) struct Store {
+    shared: Arc<Shared>,
+    caller: Caller,
+    /// Whether one replica may answer its reads; see [`stale`].
+    accepts_stale: bool,
+}
+
+impl Deref for Store {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+pub(crate) struct Shared {
     pub(crate) gateway: Arc<Gateway>,
-    /// Of the cluster, and of its only member.
+    /// Of the cluster.
     pub(crate) id: u64,
+    pub(crate) membership: Membership,
+    /// Whether the quota was exceeded at the last probe, and the time of that.
+    pub(crate) fullness: tokio::sync::Mutex<Option<(bool, Instant)>>,
     /// The highest revision that a reply has named.
     revision: AtomicI64,
     /// The number of replies and pushes.
     answers: AtomicU64,
-    /// Each call that may delete any number of keys holds a reference.
-    deletions: Arc<()>,
     pub(crate) renewals: Semaphore,
     upgrade: Upgrade,
+    pub(crate) lists: KeptLists,
+    stall: Stall,
+    lookups: Bundler,
+    writes: Bundler,
+    /// Whether the service has ever asked for a caller. Until then, commands keep the form of release 0.3.0.
+    wants_callers: AtomicBool,
 }
 
 /// A [`Reply`] with the type of its result.
@@ -59,22 +91,49 @@ pub(crate) struct Answer<T> {
 
 impl Store {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Store {
+        Store::of_member(gateway, Membership::default())
+    }
+
+    pub(crate) fn of_member(gateway: Arc<Gateway>, membership: Membership) -> Store {
         let digest = Digest::of_value("SMRCLOUD-ETCD-ID", &gateway.descriptor().service);
         let id = u64::from_be_bytes(*digest.0.first_chunk().expect("a digest is longer"));
-        Store {
+        let shared = Shared {
             gateway,
             id,
+            membership,
+            fullness: None.into(),
             revision: AtomicI64::new(0),
             answers: AtomicU64::new(0),
-            deletions: Arc::default(),
             renewals: Semaphore::new(RENEWALS_MAX),
             upgrade: Upgrade::default(),
-        }
+            lists: KeptLists::default(),
+            stall: Stall::default(),
+            lookups: Bundler::of(Bundle::Lookups),
+            writes: Bundler::of(Bundle::Writes),
+            wants_callers: AtomicBool::new(false),
+        };
+        Store { shared: Arc::new(shared), caller: Caller::Gateway, accepts_stale: false }
+    }
+
+    pub(crate) fn as_caller(&self, caller: Caller) -> Store {
+        Store { caller, ..self.clone() }
+    }
+
+    pub(crate) fn as_gateway(&self) -> Store {
+        self.as_caller(Caller::Gateway)
+    }
+
+    pub(crate) fn for_serializable_reads(&self) -> Store {
+        Store { accepts_stale: self.trusts_replicas(), ..self.clone() }
+    }
+
+    fn trusts_replicas(&self) -> bool {
+        self.gateway.descriptor().proofs.contains(&ProofKind::Channel)
     }
 
     /// The term never changes, since a client may take a lower one for that of a stale member.
     pub(crate) fn header(&self, revision: i64) -> Option<Header> {
-        Some(Header { cluster_id: self.id, member_id: self.id, revision, raft_term: 1 })
+        Some(Header { cluster_id: self.id, member_id: self.membership.own.id, revision, raft_term: 1 })
     }
 
     pub(crate) fn revision(&self) -> i64 {
@@ -82,13 +141,12 @@ impl Store {
     }
 
     pub(crate) fn activity(&self) -> Activity {
-        Activity { answers: self.answers.load(Relaxed), is_deleting: Arc::strong_count(&self.deletions) > 1 }
+        Activity(self.answers.load(Relaxed))
     }
 
     /// The failure of a call that has waited in vain since `before`.
     pub(crate) fn unanswered(&self, before: Activity) -> Status {
-        let has_leader = before.is_deleting || self.activity().answers > before.answers;
-        if has_leader { failure::timed_out() } else { failure::no_leader() }
+        if self.activity() == before { failure::no_leader() } else { failure::timed_out() }
     }
 
     pub(crate) fn note_answer(&self) {
@@ -99,19 +157,26 @@ impl Store {
     pub(crate) async fn probe(&self) -> Option<i64> {
         let answer = self.gateway.streams().call(Command::Revision.encode()).await.ok()?;
         let Reply { revision, result, .. } = self.receive(&answer.outcome).ok()?;
-        result.is_ok().then_some(revision)
+        matches!(result, Ok(_) | Err(Refusal::Denied(_))).then_some(revision)
     }
 
     /// A faulty primary can date a renewal back by the largest skew, and an expiry forward.
     pub(crate) fn margin_ms(&self) -> u32 {
-        let trusts_replicas = self.gateway.descriptor().proofs.contains(&ProofKind::Channel);
-        if trusts_replicas { 0 } else { u32::try_from(2 * SKEW_MAX_MS).expect("seconds") }
+        if self.trusts_replicas() { 0 } else { u32::try_from(2 * SKEW_MAX_MS).expect("seconds") }
     }
 
     /// Whether the service takes the commands of release 0.4.0.
     pub(crate) async fn is_upgraded(&self) -> Result<bool, Status> {
         let ask = async {
-            match Box::pin(self.send(Lane::OfVerb, &Command::Upgraded.encode(), true)).await {
+            let question = Command::Upgraded.encode();
+            let exchange = Box::pin(self.exchange(Lane::OfVerb, &question, true));
+            let reply = if self.accepts_stale {
+                // Only an upgraded service answers any stale read.
+                Box::pin(stale::read(self, &Command::Revision.encode(), exchange)).await
+            } else {
+                exchange.await
+            };
+            match reply {
                 Err(refusal) if refusal.code() == tonic::Code::FailedPrecondition => Ok(false),
                 other => other.map(|_| true),
             }
@@ -126,19 +191,19 @@ impl Store {
     }
 
     pub(crate) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
-        let (bytes, only_reads) = (command.encode(), command.only_reads());
-        let _deletion = may_delete_many(&command).then(|| Arc::clone(&self.deletions));
-        let lane = lane(&command);
+        let (bytes, way) = (command.encode(), Way::of(&command));
         drop(command);
         if Command::needs_upgrade(&bytes) && !self.is_upgraded().await? {
             return Err(failure::needs_upgrade());
         }
-        let (is_whole, end) = (self.gateway.takes(bytes.len()).await, Instant::now() + DEADLINE);
+        let (is_whole, end) =
+            (self.gateway.takes(bytes.len() + self.caller_bytes()).await, Instant::now() + DEADLINE);
         let Reply { revision, compacted, result } = loop {
             let reply = if is_whole {
-                self.send(lane, &bytes, only_reads).await?
+                self.send(way, &bytes).await?
             } else {
-                self.send(lane, &self.upload(&bytes).await?.encode(), false).await?
+                let join = Box::pin(self.upload(&bytes)).await?;
+                self.send(Way::of(&join), &join.encode()).await?
             };
             if reply.result != Err(Refusal::Deleting) || Instant::now() > end {
                 break reply;
@@ -153,8 +218,10 @@ impl Store {
     }
 
     pub(crate) async fn key_values(&self, mut entries: Vec<Entry>) -> Result<Vec<KeyValue>, Status> {
-        let large = Vec::from_iter(entries.iter_mut().filter(|it| it.parts > 0).map(|it| self.fill(it)));
-        stream::iter(large).buffer_unordered(FETCHES_MAX).try_collect::<()>().await?;
+        if entries.iter().any(|it| it.parts > 0) {
+            let large = Vec::from_iter(entries.iter_mut().filter(|it| it.parts > 0).map(|it| self.fill(it)));
+            stream::iter(large).buffer_unordered(FETCHES_MAX).try_collect::<()>().await?;
+        }
         let key_value = |Entry { key, created, modified, version, lease, value, .. }| KeyValue {
             key,
             create_revision: created,
@@ -172,28 +239,71 @@ impl Store {
         Ok(())
     }
 
-    /// A part of a reply. Its request has had its effect, so no failure may say otherwise.
+    /// A part of a reply. Its request was permitted and has had its effect, so no failure may say otherwise.
     pub(crate) async fn fetch<T: BorshDeserialize>(&self, command: Command) -> Result<T, Status> {
-        self.call(command).await.map(|(result, _)| result).map_err(|_| failure::timed_out())
+        self.as_gateway().call(command).await.map(|(result, _)| result).map_err(|_| failure::timed_out())
     }
 
     async fn upload(&self, command: &[u8]) -> Result<Command, Status> {
         let mut id = [0; 16];
         getrandom::fill(&mut id).map_err(|error| Status::internal(error.to_string()))?;
         let id = u128::from_be_bytes(id);
-        let piece_bytes = (self.gateway.command_bytes_max().await as usize).saturating_sub(UPLOAD_BYTES);
+        let piece_bytes = (self.gateway.command_bytes_max().await as usize)
+            .saturating_sub(UPLOAD_BYTES + self.caller_bytes());
         let pieces = command.chunks(piece_bytes.max(1));
         let count = u16::try_from(pieces.len()).map_err(|_| failure::too_large())?;
         for (index, piece) in (0..count).zip(pieces) {
             let upload = Command::Upload { id, index, bytes: piece.to_vec() };
-            self.send(Lane::OfVerb, &upload.encode(), false).await?.result.map_err(failure::refused)?;
+            self.send(Way::of(&upload), &upload.encode()).await?.result.map_err(failure::refused)?;
         }
         Ok(Command::Join { id })
     }
 
+    fn caller_bytes(&self) -> usize {
+        1 + smr_wire::encoded_len(&self.caller)
+    }
+
+    async fn send(&self, way: Way, bytes: &[u8]) -> Result<Reply, Status> {
+        if self.accepts_stale && way.only_reads {
+            return Box::pin(stale::read(self, bytes, self.send_as_caller(way, bytes))).await;
+        }
+        self.send_as_caller(way, bytes).await
+    }
+
+    /// A denial has no effect, so the command runs again if it only lacked its caller or a refreshed token.
+    async fn send_as_caller(&self, way: Way, bytes: &[u8]) -> Result<Reply, Status> {
+        let (has_caller, mut is_refreshed) = (self.caller != Caller::Anonymous, false);
+        loop {
+            let names_caller =
+                has_caller && (self.wants_callers.load(Relaxed) || Command::needs_upgrade(bytes));
+            let named = names_caller.then(|| Command::with_caller(bytes, &self.caller));
+            let sent = named.as_deref().unwrap_or(bytes);
+            let reply = match way.bundle {
+                Some(kind) => self.exchange_in(kind, sent).await?,
+                None => Box::pin(self.exchange(way.lane, sent, way.only_reads)).await?,
+            };
+            match (&reply.result, &self.caller) {
+                (Err(Refusal::Denied(_)), _) if has_caller && !names_caller => {
+                    self.wants_callers.store(true, Relaxed);
+                }
+                (Err(Refusal::Denied(Denial::IdleToken)), Caller::Token(digest)) if !is_refreshed => {
+                    let refresh = Command::Auth(Auth::Refresh(*digest)).encode();
+                    Box::pin(self.exchange(
+                        Lane::OfVerb,
+                        &Command::with_caller(&refresh, &Caller::Gateway),
+                        false,
+                    ))
+                    .await?;
+                    is_refreshed = true;
+                }
+                _ => return Ok(reply),
+            }
+        }
+    }
+
     /// The reply to a read is lost if its slot has too many large ones, or if it is too large for its
     /// session.
-    async fn send(&self, lane: Lane, bytes: &[u8], only_reads: bool) -> Result<Reply, Status> {
+    async fn exchange(&self, lane: Lane, bytes: &[u8], only_reads: bool) -> Result<Reply, Status> {
         let (end, before) = (Instant::now() + DEADLINE, self.activity());
         loop {
             let (command, deadline) = (smr_gateway::Command::Bytes(bytes.to_vec()), end - Instant::now());
@@ -223,10 +333,17 @@ impl Store {
     }
 }
 
-fn may_delete_many(command: &Command) -> bool {
-    match command {
-        Command::Txn(ops) => ops.iter().any(|op| matches!(op, Op::Delete(it) if !it.span.end.is_empty())),
-        other => matches!(other, Command::Revoke(_)),
+/// How a command gets to the service.
+#[derive(Clone, Copy)]
+struct Way {
+    lane: Lane,
+    only_reads: bool,
+    bundle: Option<Bundle>,
+}
+
+impl Way {
+    fn of(command: &Command) -> Way {
+        Way { lane: lane(command), only_reads: command.only_reads(), bundle: command.bundle() }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Remembers whether the service behaves by release 0.4.0. A gateway may be upgraded before its replicas.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -21,14 +21,21 @@ impl Upgrade {
         &self,
         ask: impl Future<Output = Result<bool, Status>>,
     ) -> Result<bool, Status> {
-        let denied = || self.denied.lock().unwrap_or_else(PoisonError::into_inner);
-        if !self.is_done.load(Relaxed) && denied().is_none_or(|at| at.elapsed() > VALID) {
+        if !self.is_done.load(Relaxed) && !self.is_denied() {
             if ask.await? {
                 self.is_done.store(true, Relaxed);
             } else {
-                *denied() = Some(Instant::now());
+                *self.denied() = Some(Instant::now());
             }
         }
         Ok(self.is_done.load(Relaxed))
+    }
+
+    pub(crate) fn is_denied(&self) -> bool {
+        !self.is_done.load(Relaxed) && self.denied().is_some_and(|at| at.elapsed() <= VALID)
+    }
+
+    fn denied(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.denied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

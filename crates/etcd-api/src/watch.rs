@@ -8,24 +8,27 @@ use axum::body::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, Fuse};
-use smr_etcd_store::Command;
+use smr_etcd_store::Point;
 use smr_proto::etcd::event::Kind;
 use smr_proto::etcd::watch_request::Request;
 use smr_proto::etcd::{Event, WatchRequest, WatchResponse};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::Status;
 
+use crate::auth::{Admission, admit_watcher};
 use crate::drafts::Drafts;
 use crate::failure;
 use crate::feed::{Feed, Missing};
 use crate::methods::{Messages, decode};
-use crate::ring::{Ring, revision};
-use crate::store::{Answer, Store};
+use crate::ring::{Batch, Ring, revision};
+use crate::store::Store;
 use crate::watchers::{Group, Outgoing, Watchers};
 
 /// Time between the reports of progress to a quiet watcher that wants them.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
+/// The groups that follow the ring.
 const GROUPS: [Group; 2] = [Group::Current, Group::Lagging];
 
 /// If the caller `needs_leader`, the stream ends while the service does not answer.
@@ -38,8 +41,15 @@ pub(crate) fn responses(
     let mut ticks = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let drafts = Drafts::new(Arc::clone(&feed.room_for_drafts));
-    let watch =
-        Watch { store, feed, requests: requests.fuse(), watchers: Watchers::default(), drafts, ticks };
+    let watch = Watch {
+        store,
+        feed,
+        requests: requests.fuse(),
+        watchers: Watchers::default(),
+        drafts,
+        ticks,
+        tombstones: JoinSet::new(),
+    };
     let next = move |mut watch: Watch| async move {
         let mut is_silent = watch.feed.is_silent.subscribe();
         let response = tokio::select! {
@@ -59,7 +69,11 @@ struct Watch {
     watchers: Watchers,
     drafts: Drafts,
     ticks: Interval,
+    /// The read for [`Group::Deleted`], with its point. The other groups continue meanwhile.
+    tombstones: JoinSet<(Point, Found)>,
 }
+
+type Found = Result<Arc<Batch>, Missing>;
 
 impl Watch {
     async fn next(&mut self) -> Result<Bytes, Status> {
@@ -71,6 +85,7 @@ impl Watch {
                 self.draft(outgoing).await?;
                 continue;
             }
+            self.request_tombstones();
             let (needed, mut ring) =
                 (GROUPS.map(|group| self.watchers.needs(group)), self.feed.ring.subscribe());
             let has_news = |ring: &Ring| needed.iter().flatten().any(|it| *it < ring.next);
@@ -78,6 +93,12 @@ impl Watch {
                 Some(request) = self.requests.next() => self.on_request(decode(request?)?).await?,
                 _ = self.ticks.tick() => self.watchers.tick(),
                 () = async { drop(ring.wait_for(has_news).await) } => self.on_news().await?,
+                Some(Ok((first, found))) = self.tombstones.join_next() => {
+                    // Watchers may have joined or left the group since the request.
+                    if self.watchers.needs(Group::Deleted) == Some(first) {
+                        self.on_found(Group::Deleted, found)?;
+                    }
+                }
             }
         }
     }
@@ -85,9 +106,11 @@ impl Watch {
     async fn on_request(&mut self, WatchRequest { request }: WatchRequest) -> Result<(), Status> {
         match request {
             Some(Request::CreateRequest(create)) => {
-                let Answer { revision, compacted, result } = self.store.ask::<()>(Command::Revision).await?;
-                result.map_err(failure::refused)?;
-                self.watchers.create(create, revision, compacted);
+                let Admission { revision, compacted, denial } = admit_watcher(&self.store, &create).await?;
+                match denial {
+                    Some(reason) => self.watchers.refuse(reason, revision),
+                    None => self.watchers.create(create, revision, compacted),
+                }
             }
             Some(Request::CancelRequest(cancel)) => {
                 self.watchers.cancel(cancel.watch_id, self.store.revision());
@@ -103,23 +126,32 @@ impl Watch {
 
     async fn on_news(&mut self) -> Result<(), Status> {
         for group in GROUPS {
-            let ring = &self.feed.ring;
-            let Some(first) = self.watchers.needs(group).filter(|it| *it < ring.borrow().next) else {
-                continue;
-            };
-            let recent = ring.borrow().read(first, |keys| self.watchers.wants(keys));
-            let found = match recent {
-                Ok(batch) => Ok(Arc::new(batch)),
-                Err(from) => self.feed.page(from).await,
-            };
-            match found {
-                Ok(batch) => {
-                    let seen = batch.events.partition_point(|event| event.entry.modified < first);
-                    self.watchers.deliver(group, &batch.events[seen..], batch.next);
-                }
-                Err(Missing::Compacted(compacted)) => self.watchers.lose(group, compacted),
-                Err(Missing::Failed(status)) => return Err(status),
+            if let Some(first) = self.watchers.needs(group).filter(|it| *it < self.feed.ring.borrow().next) {
+                let found = self.feed.read(first).await;
+                self.on_found(group, found)?;
             }
+        }
+        Ok(())
+    }
+
+    fn request_tombstones(&mut self) {
+        if self.tombstones.is_empty()
+            && let Some(first) = self.watchers.needs(Group::Deleted)
+        {
+            let feed = Arc::clone(&self.feed);
+            self.tombstones.spawn(async move { (first, feed.tombstones(first).await) });
+        }
+    }
+
+    fn on_found(&mut self, group: Group, found: Found) -> Result<(), Status> {
+        match found {
+            Ok(batch) => match &batch.deleted {
+                Some(keys) => self.watchers.pass(group, keys, batch.next),
+                None => self.watchers.deliver(group, &batch.events, batch.next),
+            },
+            Err(Missing::Pending) => {}
+            Err(Missing::Compacted(compacted)) => self.watchers.lose(group, compacted),
+            Err(Missing::Failed(status)) => return Err(status),
         }
         Ok(())
     }

@@ -4,6 +4,14 @@
 //! when it has caught up. Progress is reported only for current watchers, and in the same queue as events, so
 //! it never overtakes one.
 //!
+//! The events of a large deletion come late. Watchers of its keys stay behind for them, and the others pass.
+//!
+//! ```text
+//!   Current --a deletion of its keys--> Deleted <--a deletion of its keys--.
+//!      ^                                   `------its last event------> Lagging
+//!      `--------------------------caught up--------------------------------'
+//! ```
+//!
 //! A position may lie within a revision. Its events leave as fragments, which `drafts` joins.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,7 +41,10 @@ pub(crate) struct Watchers {
     by_id: BTreeMap<i64, Watcher>,
     of_keys: BTreeMap<Vec<u8>, BTreeSet<i64>>,
     of_ranges: BTreeSet<i64>,
+    /// All watchers that are not current.
     lagging: BTreeSet<i64>,
+    /// Those of them that are within a large deletion, with its end.
+    deleted: BTreeMap<i64, Point>,
     keys_bytes: usize,
     /// Watchers that a compaction has ended. Their ids are taken until the caller cancels them.
     ended: BTreeSet<i64>,
@@ -52,6 +63,7 @@ pub(crate) struct Watchers {
 pub(crate) enum Group {
     Current,
     Lagging,
+    Deleted,
 }
 
 /// A response without its header and its events.
@@ -82,15 +94,8 @@ impl Watchers {
     pub(crate) fn needs(&self, group: Group) -> Option<Point> {
         match group {
             Group::Current => (!self.by_id.is_empty()).then_some(self.next),
-            Group::Lagging => self.lagging.iter().map(|id| self.by_id[id].from).min(),
+            _ => self.behind(group).map(|id| self.by_id[&id].from).min(),
         }
-    }
-
-    /// Whether one of these keys has a watcher.
-    pub(crate) fn wants(&self, keys: &Keys) -> bool {
-        let overlaps = |span: &Span| span.contains(keys.start()) || keys.contains(&span.key);
-        self.of_keys.range::<Vec<u8>, _>(keys.start()..=keys.end()).next().is_some()
-            || self.of_ranges.iter().any(|id| overlaps(&self.by_id[id].span))
     }
 
     pub(crate) fn pop(&mut self) -> Option<Outgoing> {
@@ -104,12 +109,7 @@ impl Watchers {
         let created = |watch_id| WatchResponse { watch_id, created: true, ..WatchResponse::default() };
         let id = match self.admit(&request, &span) {
             Ok(id) => id,
-            Err(why) => {
-                return self.send(
-                    WatchResponse { canceled: true, cancel_reason: why.into(), ..created(NO_ID) },
-                    current,
-                );
-            }
+            Err(why) => return self.refuse(why.into(), current),
         };
         self.send(created(id), current);
         let from = if request.start_revision == 0 { current + 1 } else { request.start_revision };
@@ -133,6 +133,11 @@ impl Watchers {
         }
         let previous_from = if request.prev_kv { compacted + 1 } else { i64::MAX };
         self.by_id.insert(id, Watcher { span, request, from, previous_from, is_quiet: true });
+    }
+
+    pub(crate) fn refuse(&mut self, cancel_reason: String, current: i64) {
+        let refused = WatchResponse { watch_id: NO_ID, canceled: true, cancel_reason, ..Default::default() };
+        self.send(WatchResponse { created: true, ..refused }, current);
     }
 
     pub(crate) fn cancel(&mut self, watch_id: i64, current: i64) {
@@ -169,23 +174,34 @@ impl Watchers {
         let mut matched = BTreeMap::from_iter(held.map(|(id, event)| (id, vec![event])));
         for event in events.iter().filter(|event| event.entry.modified < next) {
             for id in self.of_keys.get(&event.entry.key).into_iter().flatten().chain(&self.of_ranges) {
-                if self.lagging.contains(id) == (group == Group::Lagging) && self.by_id[id].takes(event) {
+                if self.group(*id) == group && self.by_id[id].takes(event) {
                     matched.entry(*id).or_default().push(Arc::clone(event));
                 }
             }
         }
-        if group == Group::Lagging {
-            self.lagging.retain(|id| {
-                let from = &mut self.by_id.get_mut(id).expect("it lags").from;
-                *from = next.max(*from);
-                *from < self.next
-            });
+        if group != Group::Current {
+            Vec::from_iter(self.behind(group)).into_iter().for_each(|id| self.advance(id, next));
         }
         let mut outgoing = Vec::from_iter(matched.into_iter().flat_map(|(id, it)| self.responses(id, it)));
         // All watchers take a large value while it is in the cache.
         outgoing.sort_by_key(|it| it.events.first().map(|event| event.entry.modified));
         self.outgoing.extend(outgoing);
         self.report_progress();
+    }
+
+    /// The change that `group` needs belongs to a large deletion of `keys`, which ends at `end`.
+    pub(crate) fn pass(&mut self, group: Group, keys: &Keys, end: Point) {
+        let Some(first) = self.needs(group) else { return };
+        let ids = self.of_keys.range(keys.clone()).flat_map(|it| it.1).chain(&self.of_ranges).copied();
+        for id in Vec::from_iter(ids.filter(|id| self.group(*id) == group)) {
+            let watcher = self.by_id.get_mut(&id).expect("it has keys");
+            if watcher.from < end && watcher.takes_deletion(keys) {
+                watcher.from = watcher.from.max(first);
+                self.lagging.insert(id);
+                self.deleted.insert(id, end);
+            }
+        }
+        self.deliver(group, &[], end);
     }
 
     /// Ends a watcher for whose `revision` there is no room. "Compacted" makes its caller list again.
@@ -200,7 +216,7 @@ impl Watchers {
     /// The revision that `group` needs is gone. Ends the watchers that need one below `compacted`.
     pub(crate) fn lose(&mut self, group: Group, compacted: i64) {
         let is_lost = |id: &i64| {
-            self.by_id[id].from.revision < compacted && (group == Group::Current || self.lagging.contains(id))
+            self.by_id[id].from.revision < compacted && (group == Group::Current || self.group(*id) == group)
         };
         for id in Vec::from_iter(self.by_id.keys().copied().filter(is_lost)) {
             self.remove(id);
@@ -210,6 +226,30 @@ impl Watchers {
             self.next = Point::before(compacted);
         }
         self.report_progress();
+    }
+
+    fn group(&self, id: i64) -> Group {
+        match (self.lagging.contains(&id), self.deleted.contains_key(&id)) {
+            (false, _) => Group::Current,
+            (true, false) => Group::Lagging,
+            (true, true) => Group::Deleted,
+        }
+    }
+
+    /// The watchers of a group that is not the current one.
+    fn behind(&self, group: Group) -> impl Iterator<Item = i64> {
+        self.lagging.iter().copied().filter(move |id| self.group(*id) == group)
+    }
+
+    fn advance(&mut self, id: i64, next: Point) {
+        let from = &mut self.by_id.get_mut(&id).expect("it lags").from;
+        *from = next.max(*from);
+        if self.deleted.get(&id).is_some_and(|end| *from >= self.next.min(*end)) {
+            self.deleted.remove(&id);
+        }
+        if *from >= self.next {
+            self.lagging.remove(&id);
+        }
     }
 
     fn responses(&mut self, watch_id: i64, mut events: Vec<Arc<Event>>) -> Vec<Outgoing> {
@@ -262,6 +302,7 @@ impl Watchers {
         let Some(Watcher { span, .. }) = self.by_id.remove(&id) else { return false };
         self.of_ranges.remove(&id);
         self.lagging.remove(&id);
+        self.deleted.remove(&id);
         self.held.remove(&id);
         self.keys_bytes -= span.key.len() + span.end.len();
         if self.of_keys.get_mut(&span.key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
@@ -288,6 +329,11 @@ impl Watcher {
     /// A caller resumes after the revision of a report, so it must not lie before the start.
     fn has_begun(&self, last: i64) -> bool {
         self.request.start_revision <= last
+    }
+
+    fn takes_deletion(&self, keys: &Keys) -> bool {
+        (self.span.contains(keys.start()) || keys.contains(&self.span.key))
+            && !self.request.filters.contains(&Filter::Nodelete.into())
     }
 
     fn takes(&self, event: &Event) -> bool {
@@ -318,124 +364,4 @@ fn split(events: &[Arc<Event>]) -> Vec<(Vec<Arc<Event>>, bool)> {
 }
 
 #[cfg(test)]
-mod tests {
-    use smr_etcd_store::Entry;
-
-    use super::*;
-
-    fn watch(watchers: &mut Watchers, start_revision: i64, current: i64) {
-        let request = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
-        watchers.create(WatchCreateRequest { fragment: start_revision == 2, ..request }, current, -1);
-        assert!(watchers.pop().unwrap().response.created);
-    }
-
-    fn put(revision: i64, parts: u8) -> Arc<Event> {
-        let entry = Entry {
-            key: "k".into(),
-            modified: Point::before(revision),
-            version: 1,
-            parts,
-            ..Entry::default()
-        };
-        Arc::new(Event { entry, previous: None })
-    }
-
-    /// The id of each response, with the revisions of its events or else its own.
-    fn sent(watchers: &mut Watchers) -> Vec<String> {
-        let show = |Outgoing { response, revision: own, events, .. }| {
-            let events = Vec::from_iter(events.iter().map(|event| revision(event)));
-            let rest = match (response.compact_revision, response.fragment) {
-                (0, fragment) if !events.is_empty() => {
-                    format!("{events:?}{}", if fragment { "+" } else { "" })
-                }
-                (0, _) => format!("at {own}"),
-                (compacted, _) => format!("lost {compacted}"),
-            };
-            format!("{} {rest}", response.watch_id)
-        };
-        std::iter::from_fn(|| watchers.pop()).map(show).collect()
-    }
-
-    #[test]
-    fn an_old_watcher_holds_back_progress_but_no_event_of_others() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 0, 4);
-        watch(&mut watchers, 3, 4);
-        watchers.request_progress(5);
-        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
-        assert_eq!(sent(&mut watchers), ["0 [5]"]);
-        watchers.deliver(Group::Lagging, &[put(3, 0), put(5, 0), put(6, 0)], Point::before(7));
-        assert_eq!(sent(&mut watchers), ["1 [3, 5]", "-1 at 5"]);
-        watchers.deliver(Group::Current, &[put(6, 0)], Point::before(7));
-        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]"]);
-    }
-
-    #[test]
-    fn a_watcher_of_a_future_revision_gets_nothing_before_it() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 9, 4);
-        watchers.request_progress(4);
-        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
-        watchers.deliver(Group::Current, &[put(9, 0)], Point::before(10));
-        assert_eq!(sent(&mut watchers), ["0 [9]", "-1 at 9"]);
-    }
-
-    #[test]
-    fn a_compaction_ends_only_the_watchers_that_need_its_history() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 0, 7);
-        watch(&mut watchers, 3, 7);
-        watchers.lose(Group::Lagging, 6);
-        watchers.deliver(Group::Current, &[put(8, 0)], Point::before(9));
-        assert_eq!(sent(&mut watchers), ["1 lost 6", "0 [8]"]);
-        watchers.lose(Group::Current, 12);
-        assert_eq!(sent(&mut watchers), ["0 lost 12"]);
-    }
-
-    #[test]
-    fn a_revision_is_split_only_into_fragments() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 1, 3);
-        watch(&mut watchers, 2, 3);
-        watchers.deliver(Group::Lagging, &[put(2, 3), put(2, 3), put(3, 3)], Point::before(4));
-        let is_joined = |it: &Outgoing| it.bytes_max == usize::MAX;
-        assert!(watchers.outgoing.iter().all(|it| is_joined(it) == (it.response.watch_id == 0)));
-        assert_eq!(sent(&mut watchers), ["0 [2]+", "0 [2]", "1 [2]+", "1 [2]", "0 [3]", "1 [3]"]);
-    }
-
-    #[test]
-    fn a_revision_in_pages_is_completed_also_for_a_watcher_that_joins_within_it() {
-        let (mut watchers, within) = (Watchers::default(), Point { revision: 6, index: 2 });
-        watch(&mut watchers, 0, 4);
-        watchers.deliver(Group::Current, &[put(5, 0), put(6, 0), put(6, 0)], within);
-        assert_eq!(sent(&mut watchers), ["0 [5]", "0 [6]+"]);
-        watch(&mut watchers, 6, 6);
-        watchers.request_progress(6);
-        watchers.deliver(Group::Lagging, &[put(6, 0), put(6, 0)], Point::before(7));
-        assert_eq!(sent(&mut watchers), ["1 [6]+"]);
-        watchers.deliver(Group::Current, &[], Point::before(7));
-        assert_eq!(sent(&mut watchers), ["0 [6]", "1 [6]", "-1 at 6"]);
-    }
-
-    #[test]
-    fn a_watcher_without_room_ends_alone_and_before_any_progress() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 0, 4);
-        watch(&mut watchers, 0, 4);
-        watchers.request_progress(5);
-        watchers.deliver(Group::Current, &[put(5, 0)], Point::before(6));
-        watchers.abandon(0, 5);
-        assert_eq!(sent(&mut watchers), ["0 lost 6", "1 [5]", "-1 at 5"]);
-    }
-
-    #[test]
-    fn a_page_is_wanted_if_its_keys_overlap_those_of_a_watcher() {
-        let mut watchers = Watchers::default();
-        watch(&mut watchers, 0, 4);
-        let range = WatchCreateRequest { key: "c".into(), range_end: "f".into(), ..Default::default() };
-        watchers.create(range, 4, -1);
-        let wants = |[lowest, highest]: &[u8; 2]| watchers.wants(&(vec![*lowest]..=vec![*highest]));
-        assert_eq!([b"ac", b"ag", b"de", b"eg", b"gk", b"kz"].map(wants), [true; 6]);
-        assert_eq!([b"ab", b"fj", b"lz"].map(wants), [false; 3]);
-    }
-}
+mod tests;

@@ -1,18 +1,26 @@
 //! The commands. None contains another, so decoding needs no recursion.
 
 use std::cmp::Ordering;
-use std::ops::{Bound, RangeBounds};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app_core::Behaviour;
 
-use crate::reply::{Entry, Point};
+use crate::auth::{Auth, Caller};
+use crate::reply::{Entry, Origin, Point, Position};
+pub use crate::span::Span;
+use crate::upkeep::Upkeep;
 
 /// The first word of each command.
 const VERB: &[u8] = b"etcd ";
 
+/// Most steps of a transaction in a bundle, and most comparisons of each.
+const BUNDLED_STEPS_MAX: usize = 8;
+
 /// The tag of [`Command::Upgraded`].
 const FIRST_OF_0_4_0: u8 = 22;
+
+/// In place of a tag: a [`Caller`] follows, and then the command.
+const WITH_CALLER: u8 = u8::MAX;
 
 /// Its [`Reply`](super::Reply) has the result that is named here, or else `()`.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -102,7 +110,7 @@ pub enum Command {
     /// Does nothing, through the log. A service refuses this command and all below in text, until it behaves
     /// by release 0.4.0.
     Upgraded,
-    /// Counts the keys of a range, and lists the first ones. Gives an `Option` of [`Scanned`](super::Scanned).
+    /// Counts the keys of a range, and lists some. Gives an `Option` of [`Scanned`](super::Scanned).
     Count {
         /// The keys that are left.
         range: Range,
@@ -120,6 +128,37 @@ pub enum Command {
     Survey(Point),
     /// A timer: writes the next tombstones of a large deletion.
     Bury,
+    /// Gives the time to live of each lease in seconds, as `Vec<i64>`, with 0 for one that does not exist.
+    RenewAll {
+        /// At most [`RENEWED_MAX`](super::RENEWED_MAX).
+        ids: Vec<i64>,
+        /// As in [`Terms`].
+        margin_ms: u32,
+    },
+    /// Reads or changes users, roles and tokens.
+    Auth(Auth),
+    /// The member list, alarms and holds.
+    Upkeep(Upkeep),
+    /// Moves another store in.
+    Transfer(Transfer),
+    /// Gives a [`Page`](super::Page) of [`Terms`].
+    LeaseTerms {
+        /// The first id to list.
+        from: i64,
+    },
+    /// Runs encoded commands in turn, and gives their encoded replies. Those beyond the last reply have not
+    /// run, for lack of room or because they are not of [this kind](Command::bundle).
+    Bundle(Bundle, Vec<Vec<u8>>),
+}
+
+/// A kind of commands that may be sent as one. Rights and the quota treat all of a kind alike.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum Bundle {
+    /// Reads of one key at the current revision.
+    Lookups,
+    /// Short transactions on single keys, with a put.
+    Writes,
 }
 
 impl Command {
@@ -131,8 +170,25 @@ impl Command {
         bytes
     }
 
+    /// Adds a caller to the result of [`Command::encode`]. Release 0.3.0 does not know this form.
+    #[must_use]
+    pub fn with_caller(bytes: &[u8], caller: &Caller) -> Vec<u8> {
+        let command = bytes.strip_prefix(VERB).unwrap_or_default();
+        [VERB, &[WITH_CALLER], &smr_wire::encode(caller), command].concat()
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Option<Command> {
-        borsh::from_slice(bytes.strip_prefix(VERB)?).ok()
+        borsh::from_slice(Command::split(bytes)?.1).ok()
+    }
+
+    pub(crate) fn caller(bytes: &[u8]) -> Caller {
+        Command::split(bytes).map_or(Caller::Anonymous, |(caller, _)| caller)
+    }
+
+    fn split(bytes: &[u8]) -> Option<(Caller, &[u8])> {
+        let all = bytes.strip_prefix(VERB)?;
+        let Some(mut rest) = all.strip_prefix(&[WITH_CALLER]) else { return Some((Caller::Anonymous, all)) };
+        Some((Caller::deserialize(&mut rest).ok()?, rest))
     }
 
     pub(crate) fn decode_under(bytes: &[u8], behaviour: Behaviour) -> Option<Command> {
@@ -145,6 +201,24 @@ impl Command {
         bytes.get(VERB.len()).is_some_and(|tag| *tag >= FIRST_OF_0_4_0)
     }
 
+    /// The kind of bundle that it may join.
+    #[must_use]
+    pub fn bundle(&self) -> Option<Bundle> {
+        let is_short = |op: &Op| match op {
+            Op::If(all, _) => all.len() <= BUNDLED_STEPS_MAX && all.iter().all(|it| it.span.end.is_empty()),
+            Op::Range(range) | Op::Delete(range) => range.is_lookup(),
+            Op::Put(put) => put.value.is_some(),
+            Op::Skip(_) => true,
+        };
+        match self {
+            Command::Range(range) => range.is_lookup().then_some(Bundle::Lookups),
+            Command::Txn(ops) if ops.len() <= BUNDLED_STEPS_MAX && !self.frees_space() => {
+                ops.iter().all(is_short).then_some(Bundle::Writes)
+            }
+            _ => None,
+        }
+    }
+
     /// Whether later writes leave its reply unchanged, so that replicas at different slots agree on it.
     pub(crate) fn is_timeless(&self) -> bool {
         matches!(self, Command::Count { at: Some(_), .. } | Command::List { .. })
@@ -154,8 +228,12 @@ impl Command {
     #[must_use]
     pub fn only_reads(&self) -> bool {
         match self {
+            Command::Auth(auth) => auth.only_reads(),
             Command::Txn(ops) => !ops.iter().any(Op::writes),
+            Command::Bundle(kind, _) => *kind == Bundle::Lookups,
+            Command::Upkeep(command) => *command == Upkeep::Overview,
             Command::Revision | Command::Range(_) | Command::Rest { .. } | Command::Changes(_) => true,
+            Command::Transfer(Transfer::Progress) | Command::LeaseTerms { .. } => true,
             Command::Part(..) | Command::Size | Command::Lease { .. } | Command::Leases { .. } => true,
             Command::Upgraded | Command::Count { .. } | Command::List { .. } | Command::Survey(_) => true,
             _ => false,
@@ -165,7 +243,10 @@ impl Command {
     /// Whether it only reads the history, in a time that does not grow with the store.
     pub(crate) fn is_quick(&self) -> bool {
         match self {
-            Command::Range(range) => range.span.end.is_empty() && range.revision <= 0,
+            Command::Auth(auth) => auth.only_reads(),
+            Command::Range(range) => range.is_lookup(),
+            Command::Bundle(kind, _) => *kind == Bundle::Lookups,
+            Command::Upkeep(command) => *command == Upkeep::Overview,
             Command::Revision | Command::Changes(_) | Command::Part(..) => true,
             Command::Count { .. } | Command::List { .. } | Command::Survey(_) => true,
             _ => false,
@@ -174,12 +255,33 @@ impl Command {
 
     pub(crate) fn frees_space(&self) -> bool {
         match self {
+            Command::Auth(auth) => !auth.adds_accounts(),
             Command::Txn(ops) => !ops.iter().any(|op| matches!(op, Op::Put(_))),
+            Command::Upkeep(command) => *command != Upkeep::Room,
             Command::Compact(_) | Command::Renew { .. } | Command::Revoke(_) | Command::Bury => true,
+            Command::RenewAll { .. } => true,
             Command::Abandon { .. } | Command::Sweep | Command::Expire(_) | Command::Tick => true,
             _ => false,
         }
     }
+}
+
+/// A step of an import that continues after an interruption. Each may be repeated, and may come late.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+#[non_exhaustive]
+pub enum Transfer {
+    /// Gives an `Option` of [`Progress`](super::Progress). It has none from the first write of a client on.
+    Progress,
+    /// Closes an unused store for all but the import from this source.
+    Begin(Origin),
+    /// Stores those of the leases that are missing. Their time begins with the end of the import.
+    Leases(Vec<Terms>),
+    /// Stores those of the keys that are missing.
+    Keys(Vec<Entry>),
+    /// Notes that all keys before this position are stored.
+    Mark(Position),
+    /// Opens the store above the revision of its source, if it has all keys.
+    End,
 }
 
 /// A step of a transaction. Branches are jumps, and all conditions see the state before the transaction.
@@ -204,32 +306,6 @@ impl Op {
     }
 }
 
-/// A set of keys, as etcd names it.
-#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-pub struct Span {
-    /// The first key.
-    pub key: Vec<u8>,
-    /// Empty for that key alone, a zero byte for all keys from it on, or else the first key beyond.
-    pub end: Vec<u8>,
-}
-
-impl Span {
-    /// Whether it has this key.
-    #[must_use]
-    pub fn contains(&self, key: &[u8]) -> bool {
-        RangeBounds::<[u8]>::contains(&self.bounds(), key)
-    }
-
-    pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
-        let end = match self.end[..] {
-            [] => Bound::Included(&self.key[..]),
-            [0] => Bound::Unbounded,
-            _ => Bound::Excluded(&self.end[..]),
-        };
-        (Bound::Included(&self.key[..]), end)
-    }
-}
-
 /// Entries to list, in the order of their keys. All keys of the span are counted.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Range {
@@ -244,6 +320,12 @@ pub struct Range {
 }
 
 impl Range {
+    /// Whether it reads one key at the current revision.
+    #[must_use]
+    pub fn is_lookup(&self) -> bool {
+        self.span.end.is_empty() && self.revision <= 0
+    }
+
     pub(crate) fn shown(&self, entry: Entry) -> Entry {
         if self.has_values { entry } else { Entry { value: Vec::new(), parts: 0, ..entry } }
     }

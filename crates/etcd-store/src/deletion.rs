@@ -8,11 +8,17 @@ use smr_app_core::Behaviour;
 
 use crate::Step;
 use crate::command::{Command, Range};
-use crate::history::{Change, Deletion, History};
+use crate::history::{Change, Deletion, History, Latest};
 use crate::reply::{Entry, Listing, Point, Refusal};
 
-/// Most keys of one step. A deletion with more is large.
+/// Most keys of one step. A deletion is large if it takes its revision beyond so many changes.
 const STEP_KEYS: usize = 1024;
+
+/// A step also ends once it has read so many bytes.
+const STEP_BYTES: usize = 8 << 20;
+
+/// A deletion of so few keys is never large.
+const FEW_KEYS: usize = 32;
 
 /// With so many pending deletions, a further one has to wait. Each slows all reads.
 const PENDING_MAX: usize = 64;
@@ -32,7 +38,7 @@ impl Step<'_> {
         let listing = history.list(range, at, room);
         let keys = history.live_keys(&range.span, at);
         let count = usize::try_from(listing.count).expect("the keys are in memory");
-        if self.is_large(count) {
+        if self.is_large(count).await {
             let bounds = bounds(keys);
             self.defer(bounds, count, None).await;
         } else {
@@ -47,7 +53,7 @@ impl Step<'_> {
     pub(crate) async fn delete_attached(&mut self, id: i64) {
         let rows = self.etcd.attached.prefix(&(id,)).await;
         let (keys, count) = (|| rows.iter().map(|((_, key), ())| key), rows.iter().count());
-        if !self.is_large(count) {
+        if !self.is_large(count).await {
             let mut keys = Vec::from_iter(keys());
             drop(rows);
             if self.head.extension.deleting.is_some() {
@@ -57,7 +63,7 @@ impl Step<'_> {
             return self.delete_each(keys).await;
         }
         let history = self.history().await;
-        if keys().any(|key| history.is_attached(id, &key)) {
+        if history.has_attached(id, keys()) {
             self.defer(bounds(keys()), count, Some(id)).await;
         }
     }
@@ -67,7 +73,7 @@ impl Step<'_> {
         self.head.extension.deleting.is_some() && self.history().await.pending.len() >= PENDING_MAX
     }
 
-    /// Refuses the deletion of these keys during a backlog, if it is large.
+    /// Refuses the deletion of these keys during a backlog, if they exceed a step.
     pub(crate) fn check_backlog(mut keys: impl Iterator) -> Result<(), Refusal> {
         if keys.nth(STEP_KEYS).is_some() { Err(Refusal::Deleting) } else { Ok(()) }
     }
@@ -100,11 +106,17 @@ impl Step<'_> {
             }
             None => history.keys.range(from..=last).map(|it| it.0).take(STEP_KEYS + 1).collect(),
         };
-        match keys.split_off(STEP_KEYS.min(keys.len())).pop() {
-            Some(next) => deletion.next.1 = next,
-            None => self.head.extension.deleting = history.pending.get(1).map(|it| it.point),
+        let (mut doomed, mut count, mut bytes) = (Vec::new(), 0, 0);
+        while count < keys.len().min(STEP_KEYS) && bytes < STEP_BYTES {
+            doomed.extend(history.doomed(&keys[count], &deletion, &mut bytes));
+            count += 1;
         }
-        let doomed = Vec::from_iter(keys.iter().filter_map(|key| history.doomed(key, &deletion)));
+        if let Some(next) = keys.split_off(count).into_iter().next() {
+            deletion.next.1 = next;
+        } else {
+            self.head.extension.deleting = history.pending.get(1).map(|it| it.point);
+            self.spare_readers_of(deletion.point.revision).await;
+        }
         drop((history, attached));
         for doomed in doomed {
             self.write_tombstone(doomed, deletion.next.0).await;
@@ -137,8 +149,11 @@ impl Step<'_> {
         }
     }
 
-    fn is_large(&self, count: usize) -> bool {
-        count > STEP_KEYS && self.ctx.behaviour() >= Behaviour::V0_4_0
+    async fn is_large(&self, count: usize) -> bool {
+        let overflows = count > FEW_KEYS && self.changed as usize + count > STEP_KEYS;
+        overflows
+            && self.ctx.behaviour() >= Behaviour::V0_4_0
+            && (count > STEP_KEYS || !self.has_backlog().await)
     }
 
     async fn delete_each(&mut self, keys: Vec<Vec<u8>>) {
@@ -173,9 +188,23 @@ impl Step<'_> {
 }
 
 impl History {
-    fn doomed(&self, key: &[u8], deletion: &Deletion) -> Option<Doomed> {
+    /// Whether any of these sorted rows holds. A pending deletion may hide millions of them, so it walks
+    /// beside them where they are dense.
+    fn has_attached(&self, lease: i64, mut rows: impl Iterator<Item = Vec<u8>>) -> bool {
+        let mut keys = None;
+        rows.any(|row| {
+            let next = keys.as_mut().and_then(Iterator::next).filter(|it: &(Vec<u8>, Latest)| it.0 == row);
+            let found = next.or_else(|| keys.insert(self.keys.range(row.clone()..)).next());
+            let was_live =
+                found.and_then(|(key, latest)| self.was_live(&key, latest, Point::before(i64::MAX)));
+            was_live != Some(false) && self.is_attached(lease, &row)
+        })
+    }
+
+    fn doomed(&self, key: &[u8], deletion: &Deletion, bytes: &mut usize) -> Option<Doomed> {
         let mut successor = None;
         let chain = self.chain(Some(self.keys.get_unstriped(key)?.point)).inspect(|change| {
+            *bytes += smr_wire::encoded_len(change);
             successor = Some(change.entry.modified).filter(|point| *point > deletion.point).or(successor);
         });
         let Entry { key, lease, modified: previous, .. } = self.visible(chain, deletion.point)?;

@@ -3,11 +3,13 @@
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_wire::encode;
+use smr_wire::{Timestamp, encode};
 
 use crate::Encoded;
+use crate::auth::AuthStatus;
 use crate::leases::Clock;
 use crate::reply::{Point, Refusal, Reply};
+use crate::upkeep::AlarmKind;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Head {
@@ -66,6 +68,11 @@ impl Head {
 pub(crate) struct Extension {
     /// The first [deletion](crate::deletion) that is pending. All later ones are too.
     pub(crate) deleting: Option<Point>,
+    pub(crate) auth: AuthStatus,
+    /// The strongest one that is active.
+    pub(crate) alarm: Option<AlarmKind>,
+    /// The time of the first hold that has delayed the pending sweep.
+    pub(crate) held_since: Option<Timestamp>,
 }
 
 impl Extension {

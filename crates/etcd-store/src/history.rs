@@ -86,13 +86,17 @@ impl History {
     /// The last change of a key, and its entry if it exists.
     pub(crate) fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
         let latest = self.keys.get_unstriped(key);
-        let live = latest.filter(|it| it.is_live).map(|it| it.point);
-        (latest.map(|it| it.point), self.as_of(live, Point::before(i64::MAX)))
+        let now = Point::before(i64::MAX);
+        let live = latest.filter(|it| self.was_live(key, *it, now) != Some(false)).map(|it| it.point);
+        (latest.map(|it| it.point), self.as_of(live, now))
     }
 
     pub(crate) fn entries(&self, span: &Span, at: Point) -> impl Iterator<Item = Entry> {
-        self.keys
-            .range::<[u8]>(span.bounds())
+        let is_one = span.end.is_empty();
+        let one = is_one.then(|| Some((span.key.clone(), self.keys.get_unstriped(&span.key)?))).flatten();
+        let many = (!is_one).then(|| self.keys.range::<[u8]>(span.bounds()));
+        one.into_iter()
+            .chain(many.into_iter().flatten())
             .filter(move |(key, latest)| self.was_live(key, *latest, at) != Some(false))
             .filter_map(move |(_, latest)| self.as_of(Some(latest.point), at))
     }

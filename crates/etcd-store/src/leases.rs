@@ -4,6 +4,9 @@
 //! exist, and their clock skips the time without ticks. A new leader of etcd also renews all leases, and so
 //! does an outage here. It does so once between two renewals by the holder, so that a primary that keeps
 //! stalling cannot keep a lease for ever.
+//!
+//! From release 0.4.0 on, a lease has a timer only for its last tick, and a [deadline](crate::deadlines)
+//! before that.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app_core::Behaviour;
@@ -11,9 +14,12 @@ use smr_wire::Timestamp;
 
 use crate::command::{Command, Terms};
 use crate::reply::{Leased, Page, Refusal};
-use crate::{READ_BYTES, Step};
+use crate::{READ_BYTES, RENEWED_MAX, Step};
 
 const TICK_MS: u64 = 500;
+
+/// Most deadlines that one tick checks. If there are more, the next tick follows at once.
+const TICK_LEASES: usize = 512;
 
 /// A longer time without a tick is an outage.
 const GAP_MS_MAX: u64 = 1000;
@@ -100,7 +106,7 @@ impl Step<'_> {
         terms
     }
 
-    /// The timer stays. When it is due, it finds the later end.
+    /// The deadline or timer stays. When it is due, the store finds the later end.
     pub(crate) async fn renew(&mut self, id: i64, margin_ms: u32) -> Result<Terms, Refusal> {
         let terms = Terms { margin_ms, ..self.find(id).await?.terms };
         let lease = Lease::new(terms, self.clock());
@@ -111,6 +117,19 @@ impl Step<'_> {
         Ok(terms)
     }
 
+    pub(crate) async fn renew_all(&mut self, ids: Vec<i64>, margin_ms: u32) -> Result<Vec<i64>, Refusal> {
+        if ids.len() > RENEWED_MAX {
+            return Err(Refusal::TooLarge);
+        }
+        // It saves a lock for each lease.
+        self.etcd.leases.view().await;
+        let mut ttls_s = Vec::with_capacity(ids.len());
+        for id in ids {
+            ttls_s.push(self.renew(id, margin_ms).await.map_or(0, |terms| terms.ttl_s));
+        }
+        Ok(ttls_s)
+    }
+
     pub(crate) async fn revoke(&mut self, id: i64) -> Result<(), Refusal> {
         self.find(id).await?;
         if self.has_backlog().await {
@@ -118,6 +137,9 @@ impl Step<'_> {
         }
         self.etcd.leases.remove(&id).await;
         self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
+        if self.has_deadlines() {
+            self.etcd.deadlines.set(id, None).await;
+        }
         self.delete_attached(id).await;
         Ok(())
     }
@@ -144,7 +166,8 @@ impl Step<'_> {
         }
         self.clock();
         if self.has_leases().await {
-            self.after("tick", TICK_MS, &Command::Tick).await;
+            let is_behind = self.has_deadlines() && self.check_deadlines().await == TICK_LEASES;
+            self.after("tick", if is_behind { 0 } else { TICK_MS }, &Command::Tick).await;
         }
     }
 
@@ -168,6 +191,10 @@ impl Step<'_> {
         Page::of(self.etcd.leases.range(from..).await.iter().map(|(id, _)| id), &mut { READ_BYTES })
     }
 
+    pub(crate) async fn lease_terms(&self, from: i64) -> Page<Terms> {
+        Page::of(self.etcd.leases.range(from..).await.iter().map(|(_, it)| it.terms), &mut { READ_BYTES })
+    }
+
     pub(crate) async fn has_leases(&self) -> bool {
         self.etcd.leases.view().await.load().entries > 0
     }
@@ -176,11 +203,37 @@ impl Step<'_> {
         self.etcd.leases.get(&id).await.ok_or(Refusal::LeaseNotFound)
     }
 
-    /// Stores a lease, and sets its timer.
     async fn keep(&self, lease: Lease) {
-        let id = lease.terms.id;
-        self.etcd.leases.insert(&id, &lease).await;
-        self.after(&timer_of(id), lease.left_ms(self.head.clock), &Command::Expire(id)).await;
+        self.etcd.leases.insert(&lease.terms.id, &lease).await;
+        if self.has_deadlines() {
+            self.etcd.deadlines.lock().await;
+        }
+        self.plan_expiry(lease).await;
+    }
+
+    /// Returns the number of those that were due before the next tick.
+    async fn check_deadlines(&self) -> usize {
+        self.etcd.deadlines.lock().await;
+        let due = self.etcd.deadlines.due(self.head.clock.now_ms + TICK_MS, TICK_LEASES).await;
+        for &id in &due {
+            self.plan_expiry(self.find(id).await.expect("a revocation removes the deadline")).await;
+        }
+        due.len()
+    }
+
+    async fn plan_expiry(&self, lease: Lease) {
+        let (id, left_ms) = (lease.terms.id, lease.left_ms(self.head.clock));
+        let is_far = left_ms > TICK_MS;
+        if self.has_deadlines() {
+            self.etcd.deadlines.set(id, is_far.then_some(self.head.clock.now_ms + left_ms)).await;
+        }
+        if !(is_far && self.has_deadlines()) {
+            self.after(&timer_of(id), left_ms, &Command::Expire(id)).await;
+        }
+    }
+
+    fn has_deadlines(&self) -> bool {
+        self.ctx.behaviour() >= Behaviour::V0_4_0
     }
 
     fn is_time_set_back(&self) -> bool {

@@ -16,18 +16,28 @@
 //!
 //! **Internal to SMRCloud** as the crate `smr-etcd-store`, and stable as `builtin::etcd` of `smr-app`.
 
+mod accounts;
+mod auth;
+mod bundle;
+mod cluster;
 mod command;
 mod compaction;
+mod coverage;
+mod deadlines;
 mod deletion;
+mod guard;
 mod head;
 mod history;
 mod import;
 mod leases;
 mod reply;
 mod scan;
+mod span;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod txn;
+mod upkeep;
 mod uploads;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -37,18 +47,27 @@ use smr_app_core::host::HostState;
 use smr_app_core::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Table};
 use smr_wire::{ClientId, Timestamp, encode};
 
-pub use command::{Command, Compare, Op, Put, Range, Span, Target, Terms};
+pub use auth::{
+    Accounts, Auth, AuthStatus, Caller, Denial, NAME_BYTES_MAX, Permission, Role, RoleChange, User,
+    UserChange,
+};
+use cluster::Cluster;
+pub use command::{Bundle, Command, Compare, Op, Put, Range, Span, Target, Terms, Transfer};
+use deadlines::Deadlines;
 use head::Head;
 use history::{Change, Deletion, History, Latest};
 use leases::Lease;
 pub use reply::{
-    Changes, Entry, Event, Executed, Leased, Listing, Page, Point, Refusal, Reply, Scanned, Survey,
+    Changes, Entry, Event, Executed, Leased, Listing, Origin, Page, Point, Position, Progress, Refusal,
+    Reply, Scanned, Survey,
 };
+pub use upkeep::{Alarm, AlarmKind, Member, Overview, Upkeep};
 
 /// The name in a description.
 pub const NAME: &str = "etcd";
 
-/// The stream with the [`Changes`] of each revision; see [`Changes::of_event`].
+/// The stream with the [`Changes`] of each revision; see [`Changes::of_event`]. A [`Command::Bundle`] adds
+/// only its last revision, without changes.
 pub const STREAM: &str = "revisions";
 
 /// The setting `skew_max_ms` of its services. A faulty primary can shorten a time by twice as much.
@@ -59,6 +78,9 @@ pub const KEY_BYTES_MAX: usize = 32 << 10;
 
 /// Most steps and comparisons of a transaction, over all its branches.
 pub const STEPS_MAX: usize = 2048;
+
+/// Most leases of a [`Command::RenewAll`].
+pub const RENEWED_MAX: usize = 512;
 
 /// Bytes of each part of a large value but the last.
 pub const PART_BYTES: usize = 256 << 10;
@@ -89,10 +111,18 @@ pub struct Etcd {
     parts: Table<(Point, u8), Vec<u8>>,
     deletions: Table<Point, Deletion>,
     leases: Table<i64, Lease>,
+    deadlines: Deadlines,
     /// The keys of each lease.
     attached: Table<(i64, Vec<u8>), ()>,
     uploads: Table<(u128, u16), Vec<u8>>,
+    users: Table<String, User>,
+    roles: Table<String, Role>,
+    /// By their digests.
+    tokens: Table<[u8; 32], tokens::Token>,
+    tokens_max: u64,
+    import: Table<(), Progress>,
     revisions: Stream<str>,
+    cluster: Cluster,
 }
 
 impl Default for Etcd {
@@ -105,25 +135,41 @@ impl Default for Etcd {
             parts: state.table_in_stripes("parts", 1),
             deletions: state.optional_table("deletions"),
             leases: state.table_in_stripes("leases", 1),
+            deadlines: Deadlines::new(&mut state),
             attached: state.table_in_stripes("attached", 1),
             uploads: state.table_in_stripes("uploads", 1),
+            users: state.optional_table("users"),
+            roles: state.optional_table("roles"),
+            tokens: state.optional_table("tokens"),
+            tokens_max: tokens::TOKENS_MAX,
+            import: state.optional_table("import"),
             revisions: state.stream(STREAM, StreamOptions::new().readable().bytes_max(1 << 20)),
+            cluster: Cluster::new(&mut state),
             state,
         }
     }
 }
 
 impl Etcd {
-    fn answer_at_rest(&self, head: &Head, command: &Command) -> Encoded {
+    fn history_at_rest(&self, head: &Head) -> History {
         let pending =
             head.extension.deleting.map(|first| Deletion::all(&self.deletions.view_at_rest(), first));
         let (keys, changes) = (self.keys.view_at_rest(), self.changes.view_at_rest());
-        let history = History { keys, changes, pending: pending.unwrap_or_default() };
+        History { keys, changes, pending: pending.unwrap_or_default() }
+    }
+
+    fn answer_at_rest(&self, head: &Head, history: &History, caller: &Caller, command: &Command) -> Encoded {
+        head.is_open()?;
+        if head.extension.auth.is_enabled {
+            self.guard_at_rest().check(history, caller, command)?;
+        }
         match *command {
+            Command::Auth(ref read) => self.guard_at_rest().answer(head.extension.auth, read),
             Command::Part(point, index) => {
                 encoded(self.parts.get_at_rest(&(point, index)).ok_or(Refusal::Compacted))
             }
             Command::Survey(from) => encoded(history.survey(head, &self.deletions.view_at_rest(), from)),
+            Command::Upkeep(Upkeep::Overview) => encoded(Ok(self.cluster.overview_at_rest())),
             _ => history.answer(head, command),
         }
     }
@@ -131,18 +177,28 @@ impl Etcd {
 
 impl Application for Etcd {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+        let caller = Command::caller(command);
         let Some(command) = Command::decode_under(command, ctx.behaviour()) else {
             return MALFORMED.to_vec();
         };
         let head = self.head.get().await;
-        let mut step = Step { etcd: self, ctx, head, changed: 0, events: Vec::new(), events_bytes: 0 };
-        let is_timeless = command.is_timeless();
-        let result = step.apply(command).await;
-        step.end_revision().await;
+        let mut step = Step {
+            etcd: self,
+            ctx,
+            head,
+            changed: 0,
+            events: Vec::new(),
+            events_bytes: 0,
+            is_bundled: false,
+        };
+        let reply = match command {
+            Command::Bundle(kind, commands) => Box::pin(step.run_bundle(kind, &commands)).await,
+            single => step.run(&caller, single).await,
+        };
         if step.head != head {
             self.head.set(step.head).await;
         }
-        step.head.reply(result, is_timeless)
+        reply
     }
 
     fn atomic(&self) -> bool {
@@ -153,18 +209,24 @@ impl Application for Etcd {
         Command::decode(command).is_none_or(|command| command.only_reads())
     }
 
+    fn only_reads_in(&self, ctx: &Context, command: &[u8]) -> bool {
+        Command::decode_under(command, ctx.behaviour()).is_none_or(|command| command.only_reads())
+    }
+
     fn frees_space(&self, command: &[u8]) -> bool {
         Command::decode(command).is_some_and(|command| command.frees_space())
     }
 
     fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
+        let caller = Command::caller(command);
         let command = Command::decode(command).filter(Command::is_quick)?;
         Some(move |_| {
             let head = self.head.at_rest();
-            head.reply(
-                head.is_open().and_then(|()| self.answer_at_rest(&head, &command)),
-                command.is_timeless(),
-            )
+            if let Command::Bundle(_, lookups) = &command {
+                return self.lookups_at_rest(&head, lookups);
+            }
+            let result = self.answer_at_rest(&head, &self.history_at_rest(&head), &caller, &command);
+            head.reply(result, command.is_timeless())
         })
     }
 
@@ -181,6 +243,9 @@ impl Application for Etcd {
 pub fn after_loss(chunks: &[Chunk], clock: Timestamp) -> Result<Vec<Chunk>, RestoreError> {
     let (etcd, (_, own)) = (Etcd::default(), HostState::read(chunks)?);
     etcd.state.restore(own)?;
+    // These may have ended since the checkpoint.
+    etcd.state.clear_at_rest("tokens");
+    etcd.state.clear_at_rest("members");
     let mut head = etcd.head.at_rest();
     // No store sustains 100 revisions in a millisecond. Counted from 2026, they keep to the 14 digits that
     // Lua prints. A later restore of an earlier state then still gives a higher one.
@@ -211,28 +276,44 @@ struct Step<'a> {
     events: Vec<Event>,
     /// Of all of them.
     events_bytes: usize,
+    is_bundled: bool,
 }
 
 impl Step<'_> {
-    async fn apply(&mut self, command: Command) -> Encoded {
+    async fn run(&mut self, caller: &Caller, command: Command) -> Vec<u8> {
+        let is_timeless = command.is_timeless();
+        let result = self.apply(caller, command).await;
+        self.end_revision();
+        self.head.reply(result, is_timeless)
+    }
+
+    async fn apply(&mut self, caller: &Caller, command: Command) -> Encoded {
+        self.authorize(caller, &command).await?;
         let command = match command {
-            Command::Join { id } => self.join(id).await?,
+            Command::Join { id } => {
+                let joined = self.join(id).await?;
+                self.authorize(caller, &joined).await.map(|()| joined)?
+            }
             whole => whole,
         };
+        self.check_alarms(&command)?;
         match command {
             Command::Upload { id, index, bytes } => encoded(self.upload(id, index, bytes).await),
             Command::Abandon { id } => {
                 self.take_upload(id).await;
                 Ok(Vec::new())
             }
-            Command::Join { .. } => Err(Refusal::Malformed),
+            Command::Join { .. } | Command::Bundle(..) => Err(Refusal::Malformed),
             Command::Import(entries) => encoded(self.import(entries).await),
             Command::EndImport { revision, leases } => encoded(self.end_import(revision, leases).await),
+            Command::Transfer(step) => Box::pin(self.transfer(step)).await,
             Command::Sweep => {
                 self.sweep().await;
                 Ok(Vec::new())
             }
+            Command::Auth(auth) => Box::pin(self.auth(auth)).await,
             Command::Upgraded => Ok(Vec::new()),
+            Command::Upkeep(command) => Box::pin(self.upkeep(command)).await,
             _ if self.head.is_open().is_err() => Err(Refusal::Importing),
             Command::BeginImport => encoded(self.begin_import().await),
             Command::Revision
@@ -257,6 +338,7 @@ impl Step<'_> {
             Command::Compact(revision) => encoded(self.compact(revision).await),
             Command::Grant(terms) => encoded(self.grant(terms).await),
             Command::Renew { id, margin_ms } => encoded(self.renew(id, margin_ms).await),
+            Command::RenewAll { ids, margin_ms } => encoded(self.renew_all(ids, margin_ms).await),
             Command::Revoke(id) => encoded(self.revoke(id).await),
             Command::Expire(id) => encoded(self.expire(id).await),
             Command::Tick => {
@@ -264,6 +346,7 @@ impl Step<'_> {
                 Ok(Vec::new())
             }
             Command::Lease { id, keys_from } => encoded(self.lease(id, keys_from).await),
+            Command::LeaseTerms { from } => encoded(Ok(self.lease_terms(from).await)),
             Command::Leases { from } => encoded(Ok(self.leases(from).await)),
         }
     }
@@ -288,21 +371,29 @@ impl Step<'_> {
     }
 
     async fn after(&self, name: &str, delay_ms: u64, command: &Command) {
-        let timer = self.ctx.set_timer(name, delay_ms, command.encode()).await;
+        let mut bytes = command.encode();
+        if Command::needs_upgrade(&bytes) {
+            bytes = Command::with_caller(&bytes, &Caller::Gateway);
+        }
+        let timer = self.ctx.set_timer(name, delay_ms, bytes).await;
         timer.expect("names and commands are short, and no earlier release had this application");
     }
 
-    async fn end_revision(&mut self) {
-        if self.changed > 0 {
-            self.head.revision += 1;
+    fn end_revision(&mut self) {
+        let changed = std::mem::take(&mut self.changed);
+        self.head.revision += i64::from(changed > 0);
+        if changed > 0 && !self.is_bundled {
             let from = Point::before(self.head.revision);
             let events = std::mem::take(&mut self.events);
             let index = u32::try_from(events.len()).expect("they are among the changes");
             let next =
-                if index < self.changed { Point { index, ..from } } else { Point::before(from.revision + 1) };
-            let changes = Changes { from, next, events };
-            let text = BASE64_STANDARD.encode(encode(&changes));
-            self.etcd.revisions.append_json(["\"", &text, "\""].concat().into_bytes());
+                if index < changed { Point { index, ..from } } else { Point::before(from.revision + 1) };
+            self.announce(&Changes { from, next, events });
         }
+    }
+
+    fn announce(&self, changes: &Changes) {
+        let text = BASE64_STANDARD.encode(encode(changes));
+        self.etcd.revisions.append_json(["\"", &text, "\""].concat().into_bytes());
     }
 }

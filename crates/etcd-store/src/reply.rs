@@ -6,6 +6,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app_core::state::{Key, KeyBytes};
 
+use crate::auth::Denial;
+
 /// The reply to each command.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Reply {
@@ -43,6 +45,18 @@ pub enum Refusal {
     Used,
     /// The command has to wait for large deletions that are pending. It may be repeated.
     Deleting,
+    /// The rules for users and roles forbid the command.
+    Denied(Denial),
+    /// An alarm of the kind [`NoSpace`](super::AlarmKind::NoSpace) is active.
+    NoSpace,
+    /// An alarm of the kind [`Corrupt`](super::AlarmKind::Corrupt) is active.
+    Corrupt,
+}
+
+impl From<Denial> for Refusal {
+    fn from(denial: Denial) -> Refusal {
+        Refusal::Denied(denial)
+    }
 }
 
 /// A position in the history: that of a change, or the moment before it.
@@ -187,6 +201,37 @@ pub struct Survey {
     pub changes: Changes,
     /// Within a large deletion, its lowest and its highest key.
     pub deleted: Option<[Vec<u8>; 2]>,
+}
+
+/// How far a [`Transfer`](super::Transfer) has come.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Progress {
+    /// Its source.
+    pub origin: Origin,
+    /// Where it continues, or `None` after its end.
+    pub position: Option<Position>,
+    /// The number of stored leases.
+    pub leases: u64,
+}
+
+/// The source of an import.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Origin {
+    /// Differs from that of other sources.
+    pub fingerprint: [u8; 32],
+    /// At which it is read.
+    pub revision: i64,
+    /// The number of its keys.
+    pub keys: u64,
+}
+
+/// A position among the keys of a source, in the order in which it gives them.
+#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
+pub struct Position {
+    /// The number of keys before it.
+    pub keys: u64,
+    /// The last of them.
+    pub last_key: Vec<u8>,
 }
 
 /// The state of a lease.

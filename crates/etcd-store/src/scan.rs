@@ -12,6 +12,16 @@ const WORK_MAX: usize = 1 << 15;
 /// The work of finding a change.
 const LOOKUP_WORK: usize = 12;
 
+impl Head {
+    /// A stale read can bring a point from another replica, which this one has not reached.
+    fn has_state(&self, at: Point) -> Result<(), Refusal> {
+        if at > Point::before(self.revision + 1) {
+            return Err(Refusal::FutureRevision);
+        }
+        self.keeps(at.revision.saturating_sub(1))
+    }
+}
+
 impl History {
     pub(crate) fn count_some(
         &self,
@@ -20,7 +30,7 @@ impl History {
         at: Option<Point>,
     ) -> Result<Option<Scanned>, Refusal> {
         let at = at.map_or_else(|| head.point_of(range), Ok)?;
-        head.keeps(at.revision.saturating_sub(1)).map(|()| self.scan(range, at, true))
+        head.has_state(at).map(|()| self.scan(range, at, true))
     }
 
     pub(crate) fn list_some(
@@ -29,7 +39,7 @@ impl History {
         range: &Range,
         at: Point,
     ) -> Result<Option<Scanned>, Refusal> {
-        head.keeps(at.revision.saturating_sub(1)).map(|()| self.scan(range, at, false))
+        head.has_state(at).map(|()| self.scan(range, at, false))
     }
 
     /// With `counts`, it continues beyond the last entry that it lists.

@@ -1,6 +1,14 @@
 //! What etcd cannot be asked for: timers, sweeps and restores. `crates/smrcloud/tests/etcd` compares the
 //! rest.
 
+mod auth;
+mod bundles;
+mod large;
+mod leases;
+mod stale;
+mod transfer;
+mod upkeep;
+
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
@@ -8,7 +16,7 @@ use borsh::BorshDeserialize;
 use smr_app_core::Behaviour;
 use smr_app_core::host::timers::{TimerAction, TimerChange};
 use smr_app_core::host::{
-    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
+    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, Rulings, SlotRules, SlotWork, Strategy,
 };
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Seeded, preset};
@@ -22,21 +30,29 @@ struct Store {
     slot: Slot,
     time: Timestamp,
     rules: SlotRules,
+    has_timers: bool,
+    rulings: Rulings,
     /// Of the last operation of the host.
     polls: std::cell::Cell<u64>,
 }
 
 impl Store {
     fn new() -> Store {
+        Store::of(Etcd::default())
+    }
+
+    fn of(etcd: Etcd) -> Store {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
-        let host = Host::new(Etcd::default(), HostConfig::new(preset::sequential()), sink).unwrap();
+        let host = Host::new(etcd, HostConfig::new(preset::sequential()), sink).unwrap();
         Store {
             host,
             events,
             slot: Slot(0),
             time: Timestamp(1_000_000),
             rules: SlotRules::of(Behaviour::LATEST),
+            has_timers: true,
+            rulings: Rulings::default(),
             polls: 0.into(),
         }
     }
@@ -49,10 +65,10 @@ impl Store {
     fn execute(&mut self, command: Vec<u8>) -> Vec<u8> {
         self.slot = self.slot.plus(1);
         let commands = vec![HostCommand { caller: ClientId(PublicKey([7; 32])), command }];
-        let (slot, time, seed, rulings) = (self.slot, self.time, Digest::default(), Default::default());
+        let (slot, time, seed, rulings) = (self.slot, self.time, Digest::default(), self.rulings.clone());
         self.host
             .execute_under(
-                SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
+                SlotWork { slot, time, seed, commands, timers: self.has_timers, fill: true, rulings },
                 self.rules.clone(),
             )
             .unwrap();

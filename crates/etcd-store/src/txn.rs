@@ -128,7 +128,7 @@ impl Step<'_> {
     }
 
     async fn put(&mut self, Put { key, value, lease, lists_previous }: Put, room: &mut usize) -> Listing {
-        let (at, (last, previous)) = (self.point(), self.history().await.last(&key));
+        let (at, (last, previous)) = (self.point(), self.last(&key).await);
         if previous.is_none() && self.head.extension.deleting.is_some() {
             self.detach_hidden(last).await;
         }
@@ -158,10 +158,23 @@ impl Step<'_> {
             Event { entry: self.store(Entry { modified: self.point(), ..entry }, last).await, previous };
         self.events_bytes += smr_wire::encoded_len(&event);
         let is_first = last.is_none_or(|point| point.revision <= self.head.revision);
-        if is_first && self.events_bytes <= EVENT_BYTES && self.events.len() == self.changed as usize {
+        if !self.is_bundled
+            && is_first
+            && self.events_bytes <= EVENT_BYTES
+            && self.events.len() == self.changed as usize
+        {
             self.events.push(event);
         }
         self.changed += 1;
+    }
+
+    /// A view would copy the earlier writes of a bundle for each of its puts.
+    async fn last(&self, key: &[u8]) -> (Option<Point>, Option<Entry>) {
+        if !self.is_bundled || self.head.extension.deleting.is_some() {
+            return self.history().await.last(key);
+        }
+        let Some(Latest { point, is_live }) = self.etcd.keys.get(key).await else { return (None, None) };
+        (Some(point), self.etcd.changes.get(&point).await.filter(|_| is_live).map(|change| change.entry))
     }
 
     async fn whole_value(&self, entry: &Entry) -> Vec<u8> {

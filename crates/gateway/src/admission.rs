@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -12,7 +13,7 @@ use http_body_util::BodyExt;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::budget::{BODIES_BYTES_MAX, Budget, Part};
+use crate::budget::{BODIES_BYTES_MAX, Part};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
 use crate::protocol::Protocol;
@@ -115,18 +116,31 @@ impl Gateway {
     /// # Errors
     /// The body is too large or too slow, or the budget has no room for it.
     pub async fn read_body(&self, body: Body, bytes_max: usize) -> Result<(Bytes, Part), Error> {
-        read(body, &self.bodies, bytes_max).await
+        read(body, self.bodies.part(), bytes_max).await
+    }
+
+    /// Like [`Gateway::read_body`], but the connection of `head` leaves a part of the budget to others.
+    ///
+    /// # Errors
+    /// As [`Gateway::read_body`].
+    pub async fn read_body_within_share(
+        &self,
+        head: &Parts,
+        body: Body,
+        bytes_max: usize,
+    ) -> Result<(Bytes, Part), Error> {
+        read(body, self.bodies.part_within(head.extensions.get().cloned()), bytes_max).await
     }
 }
 
-async fn read(mut body: Body, budget: &Budget, bytes_max: usize) -> Result<(Bytes, Part), Error> {
+async fn read(mut body: Body, mut part: Part, bytes_max: usize) -> Result<(Bytes, Part), Error> {
     let too_large = || Code::TooLarge.because(format!("a body has {bytes_max} bytes at most"));
     let announced = body.size_hint().exact().map(|length| usize::try_from(length).unwrap_or(usize::MAX));
     let length_max = announced.unwrap_or(bytes_max);
     if length_max > bytes_max {
         return Err(too_large());
     }
-    let (mut bytes, mut part, began) = (Vec::new(), budget.part(), Instant::now());
+    let (mut bytes, began) = (Vec::new(), Instant::now());
     let no_room = || full(&format!("{} MiB for bodies", BODIES_BYTES_MAX >> 20));
     // A request without a body has a response too.
     if !part.grow_to(0) {

@@ -18,7 +18,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
 
 use crate::admission::{Admission, REQUESTS_MAX};
-use crate::budget::Budget;
+use crate::budget::{Budget, keeping};
 use crate::error::Code;
 use crate::gateway::Gateway;
 use crate::protocol::Protocol;
@@ -42,7 +42,8 @@ const CONSUMER: &str = "/v1/streams/{stream}/consumers/{consumer}";
 pub struct Routes {
     json: TowerToHyperService<Router>,
     grpc: TowerToHyperService<Router>,
-    bodies: Budget,
+    /// The budget in which responses count, unless the API bounds them itself.
+    bodies: Option<Budget>,
     /// The address of a port without TLS.
     plain: Option<IpAddr>,
     is_given_up: watch::Sender<bool>,
@@ -95,7 +96,7 @@ impl Routes {
             .fallback(grpc::not_found)
             .with_state(());
         Routes {
-            bodies: gateway.bodies.clone(),
+            bodies: Some(gateway.bodies.clone()),
             requests: REQUESTS_MAX,
             flow: None,
             ..Routes::of(json, grpc, Some(listen), IDLE)
@@ -109,7 +110,7 @@ impl Routes {
         Routes {
             json: TowerToHyperService::new(json),
             grpc: TowerToHyperService::new(grpc),
-            bodies: Budget::default(),
+            bodies: None,
             plain,
             idle,
             requests: STREAMS_MAX,
@@ -150,10 +151,15 @@ impl Routes {
         self.is_given_up.send_replace(true);
     }
 
-    /// Lets the body of a response count against the budget until it is written.
+    /// Lets the body of a response count as unsent, and against the budget, until it is written.
     fn count(&self, response: Response, unsent: Unsent) -> Response {
         let bodies = self.bodies.clone();
-        let count = move |frame: Frame<Bytes>| frame.map_data(|data| bodies.count(data, &unsent));
+        let count = move |frame: Frame<Bytes>| {
+            frame.map_data(|data| match &bodies {
+                Some(bodies) => bodies.count(data, &unsent),
+                None => keeping(data, unsent.add()),
+            })
+        };
         response.map(|body| Body::new(body.map_frame(count)))
     }
 }

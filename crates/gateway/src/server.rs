@@ -22,8 +22,12 @@ use tokio::task::JoinSet;
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConnection;
 
+use crate::budget::Share;
 use crate::certificate::Certificate;
+use crate::common_name::CommonName;
+use crate::corked::Corked;
 use crate::gateway::{DEADLINE_MAX, Gateway};
 use crate::routes::{Connection, FlowControl, IDLE, Routes};
 use crate::standard::Standard;
@@ -84,9 +88,10 @@ pub async fn serve_routes(
     let (routes, mut connections) = (Arc::new(routes), 0);
     let accept = |_| {
         connections += 1;
-        let (routes, connection) = (Arc::clone(&routes), Connection(connections));
+        let (routes, connection, share) = (Arc::clone(&routes), Connection(connections), Share::default());
         let handler: Handler = Box::new(move |mut request, unsent| {
             request.extensions_mut().insert(connection);
+            request.extensions_mut().insert(share.clone());
             Arc::clone(&routes).handle(request, unsent)
         });
         Some(Accepted { handler, tls: tls.as_ref().map(|tls| tls.borrow().clone()), terms })
@@ -159,18 +164,36 @@ fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, accepted: Accepted, stoppin
     let (Accepted { handler, tls, terms }, unsent) = (accepted, Unsent::default());
     tasks.spawn(async move {
         let _ = prepare_for(&stream, STALL_MAX);
-        let stream: Box<dyn Io> = match tls {
-            None => Box::new(stream),
+        let (handler, stream): (_, Box<dyn Io>) = match tls {
+            None => (handler, Box::new(stream)),
             Some(tls) => match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                Ok(Ok(stream)) => Box::new(stream),
+                Ok(Ok(stream)) => (with_name(handler, stream.get_ref().1), Box::new(stream)),
                 _ => return,
             },
         };
+        let served = async {
+            // Only an API with many small frames is worth a buffer for each connection.
+            if terms.flow.is_none() {
+                return converse(stream, handler, terms, &unsent, stopping).await;
+            }
+            let (stream, owner) = Corked::pair(stream);
+            owner.drive(converse(Box::new(stream), handler, terms, &unsent, stopping), &unsent).await;
+        };
         tokio::select! {
-            () = converse(stream, handler, terms, &unsent, stopping) => {}
+            () = served => {}
             () = unsent.stalled(STALL_MAX) => {}
         }
     });
+}
+
+fn with_name(handler: Handler, tls: &ServerConnection) -> Handler {
+    let Some(name) = tls.peer_certificates().and_then(|chain| CommonName::of(chain.first()?)) else {
+        return handler;
+    };
+    Box::new(move |mut request, unsent| {
+        request.extensions_mut().insert(name.clone());
+        handler(request, unsent)
+    })
 }
 
 trait Io: AsyncRead + AsyncWrite + Unpin + Send {}

@@ -27,9 +27,10 @@ pub(crate) struct Sessions {
     descriptor: Descriptor,
     /// The last one is for streams, so that no waiting command stops its window.
     clients: [OnceLock<Client>; SESSIONS + 1],
+    stale: OnceLock<Client>,
     /// The contact of the first session. It is random, so that gateways differ in it.
     rotation: u64,
-    /// A copy of the client key for each session that is not open yet.
+    /// A copy of the client key for each client that has not connected yet.
     spare_keys: Mutex<Vec<IdentityKey>>,
     /// Time for which the service is to keep idempotency keys, unless its own setting holds.
     pub(crate) kept: Option<Duration>,
@@ -63,16 +64,27 @@ impl Sessions {
         let rotation = std::hash::RandomState::new().hash_one(()) >> 1;
         let first = connect(&descriptor, key(), rotation)?;
         clients[0].get_or_init(|| first);
-        let spare_keys = Mutex::new((0..SESSIONS).map(|_| key()).collect());
-        Ok(Sessions { descriptor, clients, rotation, spare_keys, kept: None, proving: ().into() })
+        let spare_keys = Mutex::new((0..=SESSIONS).map(|_| key()).collect());
+        let stale = OnceLock::new();
+        Ok(Sessions { descriptor, clients, stale, rotation, spare_keys, kept: None, proving: ().into() })
     }
 
     pub(crate) fn client(&self, session: usize) -> &Client {
         self.clients[session].get_or_init(|| {
-            let key = self.spare_keys.lock().expect("nothing panics under this lock").pop();
-            connect(&self.descriptor, key.expect("each session has one"), self.rotation + session as u64)
+            connect(&self.descriptor, self.spare_key(), self.rotation + session as u64)
                 .expect("the first session connected")
         })
+    }
+
+    pub(crate) fn for_stale_reads(&self) -> &Client {
+        self.stale.get_or_init(|| {
+            Client::connect_for_stale_reads(self.descriptor.clone(), self.spare_key())
+                .expect("the first session connected")
+        })
+    }
+
+    fn spare_key(&self) -> IdentityKey {
+        self.spare_keys.lock().expect("nothing panics under this lock").pop().expect("each client has one")
     }
 
     /// The client of `session`, for a call that `accepts` these keys.

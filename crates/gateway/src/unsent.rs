@@ -37,6 +37,10 @@ impl Unsent {
         }
     }
 
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.waiting().messages > 0
+    }
+
     fn waited(&self) -> Duration {
         self.waiting().since.map_or(Duration::ZERO, |since| since.elapsed())
     }

@@ -56,6 +56,10 @@ pub struct Blueprint {
     /// note it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scheduler_planned: bool,
+    /// Whether `state_bytes_max` stays if a description leaves it out. That holds for stores for the clients
+    /// of etcd that began with release 0.4.0 or later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_quota: bool,
     pub checkpoint: CheckpointStrategy,
     /// Most slots between two checkpoints (K).
     pub checkpoint_slots: u64,
@@ -147,6 +151,12 @@ impl Blueprint {
     pub fn command_bytes_max(&self) -> u32 {
         let set = self.settings.as_ref().and_then(|settings| settings.get("command_bytes_max"));
         set.and_then(|bytes| u32::try_from(*bytes).ok()).unwrap_or(self.limits.command_bytes_max)
+    }
+
+    /// That setting, if it is set.
+    #[must_use]
+    pub fn state_bytes_max(&self) -> Option<u64> {
+        self.settings.as_ref()?.get(smr_replica::settings::STATE_BYTES_MAX).copied()
     }
 
     /// The application that a replica runs: the only one, or its build of the program.
@@ -407,7 +417,7 @@ enum BadBlueprint {
 const WINDOW_SLOTS_MAX: u64 = 128;
 
 /// Choices in the short form.
-const SHORT: [&str; 13] = [
+const SHORT: [&str; 14] = [
     "application",
     "confirm",
     "protocol",
@@ -419,6 +429,7 @@ const SHORT: [&str; 13] = [
     "clients",
     "web",
     "settings",
+    "quota",
     "backups",
     "rejuvenation",
 ];

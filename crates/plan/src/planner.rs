@@ -20,6 +20,7 @@ mod placement;
 mod prediction;
 mod program;
 mod protocol;
+mod quota;
 mod reasons;
 mod rent;
 mod scheduler;
@@ -71,6 +72,7 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
             },
         };
     let replicas = protocol.replicas(faults);
+    let existing = facts.existing.as_ref().map(|it| &it.blueprint);
     let mut blueprint = Blueprint {
         number: 1,
         name: description.name.clone(),
@@ -98,7 +100,8 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         spread,
         limits: Limits { client_sessions_max: description.client_sessions_max, ..LIMITS },
         clients: description.clients.clone(),
-        settings: description.settings.clone(),
+        settings: quota::settings(description, existing),
+        keeps_quota: quota::is_kept(description, existing),
         backups,
         web: description.web.clone(),
         webhooks: description.webhooks.clone(),

@@ -2,6 +2,7 @@
 
 mod envelopes;
 mod idempotency;
+mod stale;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -165,6 +166,9 @@ impl Runtime for Bench {
             Effect::Combine { statement, digest, shares, key, .. } => {
                 let signature = key.combine_verified(&digest, &shares).expect("good shares").signature;
                 Some(Event::Combined { statement, digest, signature: Some(signature), culprits: Vec::new() })
+            }
+            Effect::Read { slot, requests, commands } => {
+                Some(Event::Read { slot, requests, answers: vec![Vec::new(); commands.len()] })
             }
             Effect::Reply { reply, .. } => {
                 self.replies.push(reply);

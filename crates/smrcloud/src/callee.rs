@@ -29,6 +29,9 @@ pub(crate) struct Callee {
     pub(crate) application: Option<Application>,
     #[serde(default = "usual_command_bytes_max")]
     pub(crate) command_bytes_max: u32,
+    /// The quota of a store for the clients of etcd.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) state_bytes_max: Option<u64>,
 }
 
 impl Callee {
@@ -75,6 +78,7 @@ impl Callee {
             descriptor,
             application: Some(blueprint.application.clone()),
             command_bytes_max: blueprint.command_bytes_max(),
+            state_bytes_max: blueprint.state_bytes_max().filter(|_| blueprint.application.is_etcd()),
         })
     }
 

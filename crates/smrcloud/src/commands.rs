@@ -235,13 +235,14 @@ verbs! {
         Deliver: deliver at;
         /// Show how far the consumers of a stream are behind.
         Consumers: consumers at;
-        /// Import JSON Lines, CSV, or the keys of a running etcd.
+        /// Import JSON Lines, CSV, or the keys of an etcd.
         ///
         /// All rows of a file are checked first. After an interruption, the same command continues, and
         /// doubles no row.
         ///
-        /// For --from-etcd, the service has `builtin = "etcd"`, and no client has written to it. It gets the
-        /// keys of one revision with their leases, and continues above that revision. etcd is only read.
+        /// For --from-snapshot and --from-etcd, the service has `builtin = "etcd"`, and no client has written
+        /// to it. It gets the keys of one revision with their leases, and continues above that revision. etcd
+        /// is only read.
         Import: import at;
     }
     "Change a running service" {

@@ -197,7 +197,9 @@ pub(crate) async fn execute(application: &impl Application, ctx: &Context, comma
 }
 
 pub(crate) fn only_reads(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
-    application.commands().map_or_else(|| application.only_reads(command), |all| all.only_reads(ctx, command))
+    application
+        .commands()
+        .map_or_else(|| application.only_reads_in(ctx, command), |all| all.only_reads(ctx, command))
 }
 
 pub(crate) fn frees_space(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {

@@ -59,9 +59,11 @@ impl Invocation {
     /// As many commands as fit into the window, and into one request.
     fn take_waiting(&mut self, id: SessionId, next: &mut RequestNumber) -> Numbered {
         let (end, mut room) = (self.window_end(id, *next), exchange::room(&self.config));
+        // A contact takes a stale read only in a request of its own.
+        let commands_max = if self.reads_stale { 1 } else { REQUEST_COMMANDS_MAX };
         let mut numbered = Vec::new();
         while *next < end
-            && numbered.len() < REQUEST_COMMANDS_MAX
+            && numbered.len() < commands_max
             && let Some(Waiting { caller, command }) =
                 self.waiting.pop_front_if(|call| exchange::cost(&call.command) <= room)
         {
@@ -76,6 +78,12 @@ impl Invocation {
     /// The first number that must not be used yet, because the service forgets numbers that are a window
     /// below the highest one.
     fn window_end(&self, id: SessionId, next: RequestNumber) -> RequestNumber {
+        if self.reads_stale {
+            // The service keeps no numbers of these, so only their count is limited.
+            return RequestNumber(
+                next.0 + u64::from(self.config.window).saturating_sub(self.asked.len() as u64),
+            );
+        }
         let from = CommandId { session: id, number: RequestNumber(0) };
         let to = CommandId { session: id, number: RequestNumber(u64::MAX) };
         let oldest = self.asked.range(from..=to).find(|(_, asked)| asked.holds_window());

@@ -116,6 +116,7 @@ impl Invocation {
             self.replace(earlier, caller, &command.bytes);
         } else if let (Some(caller), Some(command)) = (asked.caller, command)
             && (is_gone || is_early)
+            && !self.reads_stale
             && !asked.is_repeated
         {
             // The command was not executed, so it gets a number in the next session.

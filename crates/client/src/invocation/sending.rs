@@ -12,8 +12,8 @@ use crate::outcome::Trouble;
 
 impl Invocation {
     /// See [`Client::connect_preferring`](crate::Client::connect_preferring).
-    pub(crate) fn preferring(mut self, contact: Option<u64>) -> Invocation {
-        self.contacts.first = contact;
+    pub(crate) fn preferring(mut self, contact: u64) -> Invocation {
+        self.contacts.first = Some(contact);
         self
     }
 

@@ -101,7 +101,7 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     // Replicas are configured while they run, and the log changes the scheduler and `confirm`.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
-    (bare.is_scheduler_planned, bare.is_unconfirmed) = (false, false);
+    (bare.is_scheduler_planned, bare.is_unconfirmed, bare.keeps_quota) = (false, false, false);
     (bare.backups, bare.wishes, bare.cost) = (None, Wishes::default(), None);
     // An existing service keeps the window of its genesis.
     bare.window_slots = None;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use smr_consensus::batch::EntryBody;
 use smr_consensus::{Entry, Refused};
 use smr_crypto::Signature;
+use smr_replica::reads::is_stale_read;
 use smr_replica::{ConnectionId, Event};
 use smr_wire::client::{CommandId, FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::frames::{Accepts, ClientFrame};
@@ -284,13 +285,15 @@ async fn take_request(
         return say(Hint::Unacceptable(format!("{client} is not the key of a client that is let in")));
     }
     let is_congested = connection.outbox.is_congested();
-    let place = if is_congested { None } else { runtime.clients.admission.enter(bytes).await };
-    let Some(place) = place else {
+    let is_known = request.is_unsigned() && shown.client == Some(client);
+    // Without a quorum, writes keep all room. A stale read without signatures is cheap, and never waits.
+    let needs_room = !is_known || !is_stale_read(&request) || request.call.envelope_claims().next().is_some();
+    let place = if needs_room && !is_congested { runtime.clients.admission.enter(bytes).await } else { None };
+    if is_congested || (needs_room && place.is_none()) {
         runtime.metrics.counters.requests_turned_away.one();
         return say(Hint::Busy);
-    };
+    }
     let voters = runtime.voters();
-    let is_known = request.is_unsigned() && shown.client == Some(client);
     if is_known && voters.model != FaultModel::Crash {
         // The client signs again as soon as it reads the new certificate.
         return say(Hint::NotReady);
@@ -306,7 +309,8 @@ async fn take_request(
         entry.check_form(&voters)
     } else {
         // A connection checks one request after the other, so a busy one cannot wait for company.
-        let due = if place.is_in_crowd && !connection.is_waiting() { Due::Soon } else { Due::Now };
+        let is_in_crowd = place.as_ref().is_some_and(|place| place.is_in_crowd);
+        let due = if is_in_crowd && !connection.is_waiting() { Due::Soon } else { Due::Now };
         runtime.checking.entry(&entry, &voters, due).await
     };
     if let Err(refused) = checked {
@@ -334,7 +338,9 @@ async fn take_request(
     }
     let (bytes, event) = (entry.bytes(), Event::Request { connection: name, entry, accepts });
     let Some(session) = closes else {
-        runtime.clients.keep(connection.socket, client, &abouts, place);
+        if let Some(place) = place {
+            runtime.clients.keep(connection.socket, client, &abouts, place);
+        }
         return queue(runtime, event, bytes).await;
     };
     // No reply will free this room, so it is free once the event loop has the request.

@@ -29,7 +29,8 @@ pub(super) fn choices(blueprint: &Blueprint, protocol: &Profile, description: &D
     ]);
     choices.push(clients(blueprint.clients.as_ref()));
     choices.extend(blueprint.web.as_ref().map(super::web::reason));
-    choices.extend(blueprint.settings.as_ref().and_then(settings));
+    choices.extend(description.settings.as_ref().and_then(settings));
+    choices.extend(super::quota::reason(blueprint, description));
     choices.extend(blueprint.limits.client_sessions_max.map(|sessions| {
         choice(
             "sessions",

@@ -5,12 +5,24 @@ use smr_consensus::verified::Rules;
 use smr_consensus::{Entry, Refused};
 use smr_crypto::{Digest, Signature, merkle};
 use smr_wire::cosigned::ReadRequest;
-use smr_wire::{ConfigurationNumber, ReplicaId, RequestNumber, Slot};
+use smr_wire::{ConfigurationNumber, ReplicaId, Request, RequestNumber, SessionId, Slot};
 
 use crate::replies::waiting::ConnectionId;
 
 /// Most commands in a batch, and most tickets in an answer.
 pub const COMMANDS_MAX: usize = 1024;
+
+/// Most bytes of a command that needs no slot. With `waiting_max`, it limits the memory of waiting reads.
+pub(crate) const READ_BYTES_MAX: u32 = 4 << 10;
+
+/// Whether the client asks for the state of its contact, without a quorum. Such a request passes the limits
+/// of waiting ones, so it has one short command. Any other counts as a request of an unknown session.
+#[must_use]
+pub fn is_stale_read(request: &Request) -> bool {
+    let mut commands = request.call.commands();
+    let (Some((session, command)), None) = (commands.next(), commands.next()) else { return false };
+    session.0 >> 56 == SessionId::STALE_MARK && command.bytes.len() <= READ_BYTES_MAX as usize
+}
 
 /// Requests whose answers the receiver is asked to sign.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]

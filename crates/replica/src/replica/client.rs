@@ -14,6 +14,7 @@ use smr_wire::{Call, EndpointCertificate, Hint, ReplicaId, Slot};
 use super::{Offering, Replica};
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::message::PeerMessage;
+use crate::interface::reads::is_stale_read;
 use crate::parameters::version::Version;
 use crate::replies::signers::Turn;
 use crate::replies::waiting::ConnectionId;
@@ -27,6 +28,9 @@ impl Replica {
         let EntryBody::Client(request) = entry.body() else {
             return;
         };
+        if is_stale_read(request) {
+            return self.turn_away(connection, &entry);
+        }
         if let Call::Close { session } = request.call {
             let is_open = self.system.sessions.has(request.client, session) && self.is_proven(&entry);
             return self.on_close(entry, is_open);

@@ -9,6 +9,7 @@
 //! If anything is unusual, a read goes through the log like any other command: while the view or the
 //! configuration changes, if too few replicas answer in time, or if the application is not at rest. An
 //! atomic application need not be at rest, and its reads wait in most of these cases; see [`snapshots`].
+//! All these reads are linearizable. A client can ask for a [`stale`] one instead.
 
 mod batching;
 mod fallbacks;
@@ -18,6 +19,7 @@ mod repeats;
 mod routing;
 mod signing;
 mod snapshots;
+mod stale;
 mod tally;
 
 use smr_app::HostCommand;
@@ -32,17 +34,15 @@ use self::queries::Queries;
 use self::repeats::Repeats;
 use self::signing::Signing;
 use self::snapshots::Snapshots;
+use self::stale::is_stale;
 use self::tally::Own;
 use super::Replica;
 use crate::interface::effect::{Effect, ReadSource};
-use crate::interface::reads::Asker;
+use crate::interface::reads::{Asker, READ_BYTES_MAX};
 use crate::parameters::version::Version;
 use crate::replies::waiting::ConnectionId;
 use crate::state::sessions::Key;
 use crate::state::sessions::room::ACTIVE_MS;
-
-/// Most bytes of a command that needs no slot. With `waiting_max`, it limits the memory of waiting reads.
-const READ_BYTES_MAX: u32 = 4 << 10;
 
 /// Only commands in the log keep a session active. So a read goes there if less than this is left, in ms.
 const ACTIVE_MS_MIN: u64 = ACTIVE_MS / 2;
@@ -85,6 +85,9 @@ impl Replica {
         source: ReadSource,
         accepts: Accepts,
     ) {
+        if is_stale(&entry) {
+            return self.read_stale(connection, entry, source);
+        }
         // The service key proves only f+1 signers.
         if !self.is_believed() && accepts == Accepts::ServiceKey {
             return self.on_request(connection, entry, accepts);
@@ -134,6 +137,10 @@ impl Replica {
         has_proof && self.endpoints.is_some() && !ends && !is_closed
     }
 
+    fn is_state_final(&self) -> bool {
+        self.draining.is_none() && !self.cases.holds_back(self.executed)
+    }
+
     /// Does all that the step has made possible.
     pub(super) fn continue_reading(&mut self) {
         self.continue_queries();
@@ -146,7 +153,7 @@ impl Replica {
     /// Takes the reads of a round that `source` answers now. Its other reads go through the log.
     fn take_allowed(&mut self, round: &mut Round, source: ReadSource) -> Vec<Read> {
         let is_there = source == ReadSource::Snapshot || self.executing.is_empty();
-        let is_final = self.draining.is_none() && !self.cases.holds_back(self.executed);
+        let is_final = self.is_state_final();
         let is_current =
             is_there && is_final && self.may_read() && round.configuration == self.local.group.configuration;
         let reads = round.reads.extract_if(.., |read| read.source == source);
@@ -176,6 +183,7 @@ impl Replica {
         let until = self.clock.max(self.system.time).plus_ms(ACTIVE_MS_MIN);
         let is_unpaused = |command: HostCommand| !self.is_read_paused(&command, *source);
         let is_active = |session| match source {
+            ReadSource::AtRest if is_stale(entry) => self.is_believed(),
             ReadSource::AtRest => self.system.sessions.is_active(*client, session, until, &self.config),
             // Any such read may be long, so none goes to the log for its session. Its client counts as idle.
             ReadSource::Snapshot => self.reads_snapshots() && self.system.sessions.has(*client, session),

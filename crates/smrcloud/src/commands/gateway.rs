@@ -1,16 +1,19 @@
 //! `smrcloud gateway`: lets programs call a service over HTTP and gRPC.
 
+mod etcd;
 pub(crate) mod public;
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
+use smr_etcd_api::Options;
 use smr_gateway::{Certificate, Config, KeyLimits};
 use smr_os::files;
 use smr_text::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
@@ -38,6 +41,8 @@ pub(crate) struct Gateway {
     #[arg(long, value_name = "ADDR", conflicts_with_all = ["listen", "keys_for", "keys_bytes"])]
     #[arg(value_parser = resolve)]
     etcd: Option<SocketAddr>,
+    #[command(flatten)]
+    upkeep: etcd::Upkeep,
     /// Serve the web instead: only the verbs and streams with `allow`, for a service with `[web]`.
     #[arg(long, conflicts_with_all = ["keys_for", "keys_bytes", "tls_client_ca"])]
     public: bool,
@@ -103,7 +108,9 @@ impl Gateway {
         if self.public {
             return public::run(&self, output).map(|()| ExitCode::SUCCESS);
         }
-        let (config, tls) = (self.config(self.callee()?), self.tls(output)?);
+        let callee = self.callee()?;
+        let options = self.etcd_options(&callee, output)?;
+        let (config, tls) = (self.config(callee), self.tls(output)?);
         let key = match &self.key {
             Some(file) => ClientKey::of(Some(file))?,
             None => key_in_home().or_else(|trouble| {
@@ -122,7 +129,7 @@ impl Gateway {
             };
             let ((gateway, listener), stop) = (started?, stop.asked());
             match self.etcd {
-                Some(_) => smr_etcd_api::serve(gateway, listener, tls, stop).await,
+                Some(_) => smr_etcd_api::serve(gateway, listener, tls, options, stop).await,
                 None => smr_gateway::serve(gateway, listener, stop).await,
             }
             .map_err(Trouble::new)
@@ -139,6 +146,19 @@ impl Gateway {
                 .help("describe a service with `builtin = \"etcd\"`"));
         }
         Ok(callee)
+    }
+
+    fn etcd_options(&self, callee: &Callee, output: Output) -> Result<Options, Trouble> {
+        let (name_or_file, service, first) =
+            (self.service.clone(), callee.descriptor.service, callee.state_bytes_max);
+        let quota =
+            move || current(&name_or_file, service).map_or(first, |it| it.state_bytes_max).unwrap_or(0);
+        Ok(Options {
+            advertised: self.upkeep.advertised(),
+            retention: self.upkeep.retention()?,
+            quota_bytes: Arc::new(quota),
+            warn: Arc::new(move |text| output.warning(text)),
+        })
     }
 
     fn tls(&self, output: Output) -> Result<Option<Certificate>, Trouble> {
@@ -256,10 +276,14 @@ fn with_flags(flags: &[&str], key: &ClientKey) -> Result<smr_gateway::Gateway, T
 
 /// The limit of `service` in its record or descriptor file as it is now.
 fn command_bytes_max(name_or_file: &str, service: ServiceId) -> Option<u32> {
+    current(name_or_file, service).map(|callee| callee.command_bytes_max)
+}
+
+fn current(name_or_file: &str, service: ServiceId) -> Option<Callee> {
     // Reading a pipe again would wait for ever.
     if services::is_file(name_or_file) && !Path::new(name_or_file).is_file() {
         return None;
     }
     let callee = Callee::find(name_or_file).ok()?;
-    (callee.descriptor.service == service).then_some(callee.command_bytes_max)
+    (callee.descriptor.service == service).then_some(callee)
 }

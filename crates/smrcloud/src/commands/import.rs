@@ -1,4 +1,4 @@
-//! `smrcloud import`: brings the rows of a file, or the keys of a running etcd, into a service.
+//! `smrcloud import`: brings the rows of a file, or the keys of an etcd, into a service.
 
 mod etcd;
 mod job;
@@ -22,19 +22,22 @@ use self::session::{Session, unexpected};
 use crate::administration::Administration;
 use crate::output::{Output, Trouble};
 
+const WAYS: [&str; 5] = ["table", "via", "list", "from_etcd", "from_snapshot"];
+
 #[derive(Args)]
-#[command(group = ArgGroup::new("way").required(true).args(["table", "via", "list", "from_etcd"]))]
+#[command(group = ArgGroup::new("way").required(true).args(WAYS))]
 pub(crate) struct Import {
     /// The service's name, or a file of `smrcloud descriptor --full`.
     pub(super) service: String,
     /// JSON Lines or CSV; - is standard input.
-    #[arg(required_unless_present_any = ["from_etcd", "list", "cancel"], conflicts_with_all = ["Etcd", "list"])]
+    #[arg(required_unless_present_any = ["from_etcd", "from_snapshot", "list", "cancel"])]
+    #[arg(conflicts_with_all = ["Etcd", "list"])]
     file: Option<PathBuf>,
     /// Write this table: all rows, or none. Needs the administrator.
     #[arg(long, value_name = "TABLE")]
     table: Option<String>,
     /// Delete the rows that the table has.
-    #[arg(long, conflicts_with_all = ["via", "list", "from_etcd"])]
+    #[arg(long, conflicts_with_all = ["via", "list", "from_etcd", "from_snapshot"])]
     replace: bool,
     /// Run this command for each row, in the order of the file.
     #[arg(long, value_name = "VERB")]
@@ -43,7 +46,7 @@ pub(crate) struct Import {
     #[arg(long)]
     list: bool,
     /// End an open import. With FILE, also forget that it was imported.
-    #[arg(long, conflicts_with_all = ["list", "from_etcd"])]
+    #[arg(long, conflicts_with_all = ["list", "from_etcd", "from_snapshot"])]
     cancel: bool,
     /// Call the service with the client key in this file, as `gateway` does.
     #[arg(long, value_name = "FILE")]
@@ -62,8 +65,8 @@ impl Import {
         name: &str,
         output: Output,
     ) -> Result<ExitCode, Trouble> {
-        if let Some(url) = &self.etcd.from_etcd {
-            return self.etcd.run(url, &self.service, self.key.as_deref(), output);
+        if self.etcd.has_source() {
+            return self.etcd.run(&self.service, self.key.as_deref(), output);
         }
         let mut session = Session::new(&self, administration, name)?;
         let Some(target) = self.table.clone().map(Target::Table).or(self.via.map(Target::Verb)) else {

@@ -3,6 +3,7 @@
 mod cluster;
 mod drill;
 mod linked;
+mod moving;
 mod offer;
 mod operator;
 mod reconciling;

@@ -1,11 +1,11 @@
-//! `smrcloud import --from-etcd`: moves the keys of a running etcd into a service.
+//! `smrcloud import --from-snapshot` and `--from-etcd`: move the keys of an etcd into a service.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 use rustls::ClientConfig;
-use smr_etcd_api::{ImportError, Imported, Source, import};
+use smr_etcd_api::{Aftermath, ImportError, Imported, Running, SnapshotFile, Source, import};
 use smr_transport::pem::{self, Credentials};
 use ureq::http::Uri;
 
@@ -16,9 +16,12 @@ use crate::services;
 #[derive(Args)]
 #[command(next_help_heading = "From etcd")]
 pub(super) struct Etcd {
+    /// A file of `etcdctl snapshot save`. It also has the users and roles.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["tls_ca", "tls_cert", "tls_key"])]
+    from_snapshot: Option<PathBuf>,
     /// A client URL of etcd, such as https://10.0.0.1:2379.
     #[arg(long, value_name = "URL", value_parser = url)]
-    pub(super) from_etcd: Option<Uri>,
+    from_etcd: Option<Uri>,
     /// The authority of etcd's certificate, in PEM. A URL with https needs it.
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
@@ -31,33 +34,54 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    pub(super) fn run(
-        &self,
-        url: &Uri,
-        service: &str,
-        key: Option<&Path>,
-        output: Output,
-    ) -> Result<ExitCode, Trouble> {
-        let (tls, runtime) = (self.tls(url)?, services::runtime()?);
+    pub(super) fn has_source(&self) -> bool {
+        self.from_snapshot.is_some() || self.from_etcd.is_some()
+    }
+
+    pub(super) fn run(&self, service: &str, key: Option<&Path>, output: Output) -> Result<ExitCode, Trouble> {
+        let runtime = services::runtime()?;
         let bar = output.bar(None, "copying {pos} of {len} keys");
         let imported = runtime.block_on(async {
-            let gateway = gateway::of_store(service, key)?;
-            let source = Source::connect(url.clone(), tls).await;
-            let source = source.map_err(|why| Trouble::new(format!("cannot connect to etcd: {why}")))?;
+            let (gateway, source) = (gateway::of_store(service, key)?, self.source(output).await?);
             let show = |so_far: Imported| {
                 bar.set_length(so_far.source_keys);
                 bar.set_position(so_far.keys);
             };
-            import(gateway, &source, show).await.map_err(|error| Etcd::trouble(service, error))
+            import(gateway, source, show).await.map_err(|error| self.trouble(service, error))
         });
         bar.finish_and_clear();
-        output.result(&imported?, |Imported { keys, leases, source_revision, revision, .. }| {
-            format!(
-                "copied {keys} keys and {leases} leases as of revision {source_revision}\n\
+        output.result(
+            &imported?,
+            |Imported { keys, leases, users, roles, source_revision, revision, .. }| {
+                let others = match self.from_snapshot {
+                    Some(_) => format!(", {users} users, {roles} roles"),
+                    None => String::new(),
+                };
+                format!(
+                    "copied {keys} keys{others} and {leases} leases as of revision {source_revision}\n\
                  the store continues at revision {revision}; later writes to etcd are not in it"
-            )
-        })?;
+                )
+            },
+        )?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    async fn source(&self, output: Output) -> Result<Source, Trouble> {
+        if let Some(path) = &self.from_snapshot {
+            return SnapshotFile::open(path).map(Source::File).map_err(|why| {
+                Trouble::new(format!("cannot import {}: {why}", path.display()))
+                    .help("nothing has changed. `etcdctl snapshot save FILE` makes a snapshot")
+            });
+        }
+        let url = self.from_etcd.as_ref().expect("there is a source");
+        let running = Running::connect(url.clone(), self.tls(url)?).await;
+        let running = running.map_err(|why| Trouble::new(format!("cannot connect to etcd: {why}")))?;
+        if running.has_users().await {
+            output.warning(
+                "etcd has users, and only --from-snapshot copies them. The store will ask no caller to log in",
+            );
+        }
+        Ok(Source::Running(running))
     }
 
     fn tls(&self, url: &Uri) -> Result<Option<ClientConfig>, Trouble> {
@@ -71,14 +95,23 @@ impl Etcd {
         }
     }
 
-    fn trouble(service: &str, ImportError { why, has_begun }: ImportError) -> Trouble {
+    fn trouble(&self, service: &str, ImportError { why, store }: ImportError) -> Trouble {
         let name = if services::is_file(service) { "NAME" } else { service };
-        let again = format!("`smrcloud down {name} --erase` and `smrcloud up` make a new one");
-        Trouble::new(why).help(match has_begun {
-            true => {
+        let again = format!("`smrcloud down {name} --erase` and `smrcloud up` make an empty store");
+        let unchanged = "nothing has changed. An import needs an unused store";
+        Trouble::new(why).help(match store {
+            Aftermath::Resumable => format!(
+                "the store stays closed until the import ends. To continue, remove the cause and repeat the \
+                 first command. Or else {again}"
+            ),
+            Aftermath::Unusable => {
                 format!("etcd is unchanged. The store may have only a part of the keys; {again}")
             }
-            false => "nothing has changed. An import needs an unused store, a client URL of etcd, and --tls-cert if etcd asks for a certificate".to_owned(),
+            Aftermath::Unchanged if self.from_snapshot.is_some() => unchanged.to_owned(),
+            Aftermath::Unchanged => format!(
+                "{unchanged}, a client URL of etcd, and --tls-cert if etcd asks for a certificate. If it asks \
+                 for a password, use --from-snapshot"
+            ),
         })
     }
 }

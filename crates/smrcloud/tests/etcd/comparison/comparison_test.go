@@ -59,6 +59,7 @@ func TestRandomRequestsGetTheRepliesOfEtcd(t *testing.T) {
 	}
 	c.requireEqualStates()
 	c.requireCoverage()
+	c.users(requests / 3)
 }
 
 // send compares the replies to one request. Every fifth request has the JSON form.
@@ -97,6 +98,7 @@ func (c *comparison) compare(request string, want, got any) {
 
 // requireEqualStates stops the test if the stores have diverged, since all later replies may then differ.
 func (c *comparison) requireEqualStates() {
+	defer c.become(c.become("root"))
 	for _, request := range []proto.Message{&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}, &pb.LeaseLeasesRequest{}} {
 		want, got := normalize(request, c.reference.viaGRPC(request)), normalize(request, c.subject.viaGRPC(request))
 		if !reflect.DeepEqual(want, got) {

@@ -19,6 +19,7 @@ type generator struct {
 	*rand.Rand
 	revision, compacted int64
 	lookUp              func(key []byte) *mvccpb.KeyValue
+	avoidsEmptyRanges   bool
 }
 
 func (g *generator) request() proto.Message {
@@ -181,7 +182,9 @@ func (g *generator) span() (key, end []byte) {
 		return key, []byte{0}
 	case n < 6 && key != nil:
 		return key[:1], []byte{key[0] + 1}
-	case n < 9 && bytes.Compare(key, end) > 0:
+	case g.avoidsEmptyRanges && bytes.Equal(key, end):
+		return key, nil
+	case (n < 9 || g.avoidsEmptyRanges) && bytes.Compare(key, end) > 0:
 		return end, key
 	}
 	return key, end

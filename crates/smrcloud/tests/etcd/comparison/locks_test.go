@@ -23,11 +23,13 @@ func (c *comparison) lockOrElection() {
 			Lease: pick(c.generator, lease, lease, c.lease()),
 		}
 	}
+	// etcd leaves the key of a candidate that may write it, but may not read its queue.
+	_, denied := c.reference.invoke(&pb.RangeRequest{Key: fmt.Appendf(nil, "%s/", name), RangeEnd: fmt.Appendf(nil, "%s0", name)})
 	for range 8 {
 		switch n := c.IntN(10); {
 		case n < 2:
 			c.send(&v3lockpb.LockRequest{Name: name, Lease: lease})
-		case n < 4:
+		case n < 4 && denied == nil:
 			c.send(&v3electionpb.CampaignRequest{Name: name, Lease: lease, Value: c.value()})
 		case n < 6:
 			c.send(&v3electionpb.ProclaimRequest{Leader: leader(), Value: c.value()})
@@ -39,5 +41,6 @@ func (c *comparison) lockOrElection() {
 			c.send(&v3lockpb.UnlockRequest{Key: leader().GetKey()})
 		}
 	}
+	defer c.become(c.become("root"))
 	c.send(&pb.DeleteRangeRequest{Key: key, PrevKv: true})
 }

@@ -28,19 +28,40 @@ type object = map[string]any
 
 // peer sends requests to one store, without the checks and retries of etcd's client.
 type peer struct {
-	t    *testing.T
-	url  string
-	conn *grpc.ClientConn
+	t      *testing.T
+	url    string
+	conn   *grpc.ClientConn
+	user   string            // the caller
+	tokens map[string]string // the last one of each user
 }
 
 func connect(t *testing.T, s store.Store) *peer {
 	url := s.Endpoints()[0]
+	p := &peer{t: t, url: url, tokens: map[string]string{}}
 	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(p),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	store.Check(t, err)
 	t.Cleanup(func() { conn.Close() })
-	return &peer{t, url, conn}
+	p.conn = conn
+	return p
+}
+
+func (p *peer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	if token, ok := p.tokens[p.user]; ok {
+		return map[string]string{"token": token}, nil
+	}
+	return nil, nil
+}
+
+func (p *peer) RequireTransportSecurity() bool { return false }
+
+// keepToken takes the token out of the reply to a login.
+func (p *peer) keepToken(request proto.Message, reply object) object {
+	if token, ok := reply["token"].(string); ok {
+		p.tokens[request.(*pb.AuthenticateRequest).Name], reply["token"] = token, "a token"
+	}
+	return reply
 }
 
 func (p *peer) viaGRPC(request proto.Message) object {
@@ -48,7 +69,7 @@ func (p *peer) viaGRPC(request proto.Message) object {
 	if err != nil {
 		return object{"code": status.Code(err).String(), "message": status.Convert(err).Message()}
 	}
-	return toObject(reply)
+	return p.keepToken(request, toObject(reply))
 }
 
 // viaJSON adds the HTTP status to the reply. Of a watch, it also reads the second message.
@@ -58,6 +79,9 @@ func (p *peer) viaJSON(request proto.Message) object {
 	_, path, _ := route(request)
 	post, err := http.NewRequestWithContext(ctx, "POST", p.url+"/v3/"+path, bytes.NewReader(toJSON(request)))
 	store.Check(p.t, err)
+	if token, ok := p.tokens[p.user]; ok {
+		post.Header.Set("Authorization", token)
+	}
 	response, err := http.DefaultClient.Do(post)
 	if err != nil {
 		return object{"message": err.Error()}
@@ -70,7 +94,7 @@ func (p *peer) viaJSON(request proto.Message) object {
 		}
 		return message
 	}
-	reply := next()
+	reply := p.keepToken(request, next())
 	reply["HTTP status"] = response.StatusCode
 	if path == "watch" {
 		reply["second message"] = next()
@@ -118,6 +142,40 @@ func route(request proto.Message) (method, path string, reply proto.Message) {
 		return "etcdserverpb.Lease/LeaseLeases", "lease/leases", &pb.LeaseLeasesResponse{}
 	case *pb.WatchRequest:
 		return "etcdserverpb.Watch/Watch", "watch", &pb.WatchResponse{}
+	case *pb.AuthEnableRequest:
+		return "etcdserverpb.Auth/AuthEnable", "auth/enable", &pb.AuthEnableResponse{}
+	case *pb.AuthDisableRequest:
+		return "etcdserverpb.Auth/AuthDisable", "auth/disable", &pb.AuthDisableResponse{}
+	case *pb.AuthStatusRequest:
+		return "etcdserverpb.Auth/AuthStatus", "auth/status", &pb.AuthStatusResponse{}
+	case *pb.AuthenticateRequest:
+		return "etcdserverpb.Auth/Authenticate", "auth/authenticate", &pb.AuthenticateResponse{}
+	case *pb.AuthUserAddRequest:
+		return "etcdserverpb.Auth/UserAdd", "auth/user/add", &pb.AuthUserAddResponse{}
+	case *pb.AuthUserGetRequest:
+		return "etcdserverpb.Auth/UserGet", "auth/user/get", &pb.AuthUserGetResponse{}
+	case *pb.AuthUserListRequest:
+		return "etcdserverpb.Auth/UserList", "auth/user/list", &pb.AuthUserListResponse{}
+	case *pb.AuthUserDeleteRequest:
+		return "etcdserverpb.Auth/UserDelete", "auth/user/delete", &pb.AuthUserDeleteResponse{}
+	case *pb.AuthUserChangePasswordRequest:
+		return "etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", &pb.AuthUserChangePasswordResponse{}
+	case *pb.AuthUserGrantRoleRequest:
+		return "etcdserverpb.Auth/UserGrantRole", "auth/user/grant", &pb.AuthUserGrantRoleResponse{}
+	case *pb.AuthUserRevokeRoleRequest:
+		return "etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", &pb.AuthUserRevokeRoleResponse{}
+	case *pb.AuthRoleAddRequest:
+		return "etcdserverpb.Auth/RoleAdd", "auth/role/add", &pb.AuthRoleAddResponse{}
+	case *pb.AuthRoleGetRequest:
+		return "etcdserverpb.Auth/RoleGet", "auth/role/get", &pb.AuthRoleGetResponse{}
+	case *pb.AuthRoleListRequest:
+		return "etcdserverpb.Auth/RoleList", "auth/role/list", &pb.AuthRoleListResponse{}
+	case *pb.AuthRoleDeleteRequest:
+		return "etcdserverpb.Auth/RoleDelete", "auth/role/delete", &pb.AuthRoleDeleteResponse{}
+	case *pb.AuthRoleGrantPermissionRequest:
+		return "etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", &pb.AuthRoleGrantPermissionResponse{}
+	case *pb.AuthRoleRevokePermissionRequest:
+		return "etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", &pb.AuthRoleRevokePermissionResponse{}
 	case *v3lockpb.LockRequest:
 		return "v3lockpb.Lock/Lock", "lock/lock", &v3lockpb.LockResponse{}
 	case *v3lockpb.UnlockRequest:

@@ -29,6 +29,22 @@ type member struct {
 // Etcd starts a real etcd of the release in go.mod.
 func Etcd(t testing.TB, options Options) Store {
 	t.Helper()
+	e := stoppedEtcd(t, options)
+	e.Restart()
+	return e
+}
+
+// EtcdFrom starts a real etcd with the content of a snapshot.
+func EtcdFrom(t testing.TB, file string) Store {
+	t.Helper()
+	e := stoppedEtcd(t, Options{})
+	Run(t, exec.Command(Tool(t, "etcdutl/v3"), append([]string{"snapshot", "restore", file}, e.members[0].identity...)...))
+	e.Restart()
+	return e
+}
+
+func stoppedEtcd(t testing.TB, options Options) *etcd {
+	t.Helper()
 	e := &etcd{t: t, program: Tool(t, "server/v3")}
 	e.flags = []string{fmt.Sprint("--quota-backend-bytes=", options.QuotaBytes)}
 	scheme, size := "http://", 3
@@ -57,7 +73,6 @@ func Etcd(t testing.TB, options Options) Store {
 			listen: []string{"--listen-peer-urls", peer, "--listen-client-urls", client, "--advertise-client-urls", client},
 		})
 	}
-	e.Restart()
 	return e
 }
 

@@ -24,7 +24,7 @@ type smrcloud struct {
 
 // replica is an entry of `smrcloud status --json`.
 type replica struct {
-	ID, Pid        int
+	ID, Pid, Slot  int
 	State, Address string
 	Primary        bool
 }
@@ -44,12 +44,25 @@ func startSMRCloud(t testing.TB, options Options) Store {
 	if options.Lie != "" {
 		s.corruptPrimary()
 	}
-	s.startGateway()
+	s.gateway, s.url = s.startGateway()
 	return s
 }
 
 // Gateway returns that process of a store that is no etcd.
 func Gateway(s Store) *Process { return s.(*smrcloud).gateway }
+
+// AwaitEqualReplicas returns when all replicas of a store that is no etcd have executed the same slot.
+func AwaitEqualReplicas(s Store) {
+	Until(s.(*smrcloud).t, "no replica lags", func() bool {
+		all := s.(*smrcloud).status()
+		return !slices.ContainsFunc(all, func(r replica) bool { return r.State != "ready" || r.Slot != all[0].Slot })
+	})
+}
+
+// AddGateway starts a further one, and also returns its URL.
+func AddGateway(s Store, flags ...string) (*Process, string) {
+	return s.(*smrcloud).startGateway(flags...)
+}
 
 func (s *smrcloud) Endpoints() []string { return []string{s.url} }
 
@@ -84,6 +97,11 @@ func (s *smrcloud) Backup() func() {
 }
 
 func (s *smrcloud) Import(url string) { s.run("import", name, "--from-etcd", url) }
+
+// ImportCommand returns `smrcloud import --json` for a store that is no etcd.
+func ImportCommand(s Store, flags ...string) *exec.Cmd {
+	return s.(*smrcloud).command(append([]string{"import", name, "--json"}, flags...)...)
+}
 
 func (s *smrcloud) description() string {
 	against := map[string]string{"paxos": "crash", "pbft": "byzantine"}[UnderTest()]
@@ -145,7 +163,7 @@ func (s *smrcloud) corruptPrimary() {
 	liar.Await("connected to peer")
 }
 
-func (s *smrcloud) startGateway() {
+func (s *smrcloud) startGateway(flags ...string) (*Process, string) {
 	scheme, words := "http://", []string{"gateway", name, "--etcd", "127.0.0.1:0", "--json"}
 	if tls := s.options.TLS; tls != nil {
 		scheme, words = "https://", append(words, "--tls-cert", tls.Cert, "--tls-key", tls.Key)
@@ -153,10 +171,10 @@ func (s *smrcloud) startGateway() {
 			words = append(words, "--tls-client-ca", tls.ClientCA)
 		}
 	}
-	s.gateway = Start(s.t, s.command(words...))
+	gateway := Start(s.t, s.command(append(words, flags...)...))
 	var ready struct{ Listen string }
-	Check(s.t, json.Unmarshal([]byte(s.gateway.Await(`"listen"`)), &ready))
-	s.url = scheme + ready.Listen
+	Check(s.t, json.Unmarshal([]byte(gateway.Await(`"listen"`)), &ready))
+	return gateway, scheme + ready.Listen
 }
 
 func (s *smrcloud) primary() replica {

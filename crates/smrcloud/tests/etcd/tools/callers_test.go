@@ -1,7 +1,6 @@
 package tools
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -21,15 +20,7 @@ func TestSmallRequestsAndListsPassACallerThatDoesNotRead(t *testing.T) {
 	}
 	s := store.Fresh(t, store.Options{})
 	client := store.Client(t, s)
-	key := func(number int) string { return fmt.Sprintf("/pods/%06d", number) }
-	for first := 0; first < objects; first += 40 {
-		var puts []clientv3.Op
-		for i := range 40 {
-			puts = append(puts, clientv3.OpPut(key(first+i), value))
-		}
-		_, err := client.Txn(store.Context(t)).Then(puts...).Commit()
-		store.Check(t, err)
-	}
+	store.Fill(t, client, "/pods/", objects, value)
 
 	// The unread lists exceed the share of their connection, and the budget for requests.
 	stalled := dialPlain(t, s, grpc.WithStaticStreamWindowSize(1<<16))
@@ -74,7 +65,7 @@ func TestSmallRequestsAndListsPassACallerThatDoesNotRead(t *testing.T) {
 		}
 		requireEqual(t, len(listed.Kvs), objects)
 		for i, kv := range listed.Kvs {
-			requireEqual(t, string(kv.Key), key(i))
+			requireEqual(t, string(kv.Key), store.Numbered("/pods/", i))
 			requireEqual(t, string(kv.Value), value)
 		}
 	}
@@ -126,9 +117,9 @@ func TestChangedCertificatesAreReloaded(t *testing.T) {
 	requireEqual(t, try(t, s, second, member), admission{})
 }
 
-func dialPlain(t *testing.T, s store.Store, option grpc.DialOption) *grpc.ClientConn {
+func dialPlain(t *testing.T, s store.Store, options ...grpc.DialOption) *grpc.ClientConn {
 	address := strings.TrimPrefix(s.Endpoints()[0], "http://")
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
+	conn, err := grpc.NewClient(address, append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	store.Check(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn

@@ -79,6 +79,15 @@ func TestLocksAndElections(t *testing.T) {
 		c.revoke(holder)
 		store.Check(t, <-last)
 	})
+	run("a waiter follows a large deletion of the keys before it", func(t *testing.T, c contest) {
+		holder := c.grant()
+		store.Fill(t, client, c.prefix(), 1500, "", clientv3.WithLease(clientv3.LeaseID(holder)))
+		result := c.lock(c.ctx, c.grant())
+		c.awaitKeys(1501)
+		requireEqual(t, len(result), 0)
+		c.revoke(holder)
+		store.Check(t, <-result)
+	})
 	run("a waiter whose lease has ended gets no lock", func(t *testing.T, c contest) {
 		holder, waiter := c.grant(), c.grant()
 		store.Check(t, <-c.lock(c.ctx, holder))

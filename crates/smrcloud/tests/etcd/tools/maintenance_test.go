@@ -21,9 +21,7 @@ func TestOtherCallsAnswerUnimplemented(t *testing.T) {
 	}
 	s := store.Fresh(t, store.Options{})
 	client, ctx := store.Client(t, s), store.Context(t)
-	_, err := client.UserList(ctx)
-	requireEqual(t, status.Code(err), codes.Unimplemented)
-	_, err = client.HashKV(ctx, s.Endpoints()[0], 0)
+	_, err := client.MemberPromote(ctx, 1)
 	requireEqual(t, status.Code(err), codes.Unimplemented)
 	// Kubernetes falls back to Range only after this code.
 	stream, err := client.GetStream(ctx, "a")
@@ -48,6 +46,11 @@ func TestAFullStoreRecoversByDeleteAndCompact(t *testing.T) {
 		t.Fatalf("the store is full after %d of %d bytes", written, quotaBytes)
 	}
 	requireEqual(t, get(t, client, "fill/0").Count, 1)
+	store.Until(t, "the alarm shows", func() bool { return strings.Contains(health(t, s, "/health"), "ALARM NOSPACE") })
+	full, err := client.Status(ctx, s.Endpoints()[0])
+	store.Check(t, err)
+	requireEqual(t, full.DbSizeQuota, quotaBytes)
+	requireText(t, fmt.Sprint(full.Errors), "alarm:NOSPACE")
 
 	deleted, err := client.Delete(ctx, "fill/", clientv3.WithPrefix())
 	store.Check(t, err)
@@ -63,6 +66,7 @@ func TestAFullStoreRecoversByDeleteAndCompact(t *testing.T) {
 		return !errors.Is(err, rpctypes.ErrNoSpace)
 	})
 	store.Check(t, err)
+	store.Until(t, "the alarm ends", func() bool { return strings.Contains(health(t, s, "/health"), "true") })
 }
 
 func put(t *testing.T, client *clientv3.Client, key, value string, options ...clientv3.OpOption) (revision int64) {

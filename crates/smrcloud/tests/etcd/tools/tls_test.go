@@ -72,7 +72,9 @@ type identity struct {
 }
 
 // issue makes a certificate for 127.0.0.1, or a new authority if it gets none.
-func issue(t *testing.T, authority *identity) *identity {
+func issue(t *testing.T, authority *identity) *identity { return issueTo(t, authority, "") }
+
+func issueTo(t *testing.T, authority *identity, user string) *identity {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	store.Check(t, err)
 	template := &x509.Certificate{
@@ -83,7 +85,7 @@ func issue(t *testing.T, authority *identity) *identity {
 		authority = &identity{Certificate: tls.Certificate{Leaf: template, PrivateKey: key}}
 	} else {
 		// etcd's JSON form refuses clients with a common name.
-		template.Subject, template.IPAddresses = pkix.Name{Organization: []string{"test"}}, []net.IP{{127, 0, 0, 1}}
+		template.Subject, template.IPAddresses = pkix.Name{CommonName: user, Organization: []string{"test"}}, []net.IP{{127, 0, 0, 1}}
 	}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, authority.Leaf, key.Public(), authority.PrivateKey)
 	store.Check(t, err)

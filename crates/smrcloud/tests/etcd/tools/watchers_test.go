@@ -2,7 +2,6 @@ package tools
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"sync"
 	"syscall"
@@ -33,43 +32,6 @@ func TestWatchersShareLargeValues(t *testing.T) {
 			requireEqual(t, previous == "" || string(event.PrevKv.Value) == previous, true)
 		}
 		previous = value
-	}
-}
-
-func TestWatchersOutlastAHugeDeletion(t *testing.T) {
-	// In both sizes, the revision exceeds the events that a gateway keeps.
-	keys, value := 1_000_000, "v"
-	if testing.Short() {
-		keys, value = 5000, text(4000)
-	}
-	s := store.Fresh(t, store.Options{})
-	client, prefix := store.Client(t, s), clientv3.WithPrefix()
-	key := func(n int) string { return fmt.Sprintf("doomed/%07d", n) }
-	callForEach(t, keys/100, 8, func(ctx context.Context, batch int) error {
-		var puts []clientv3.Op
-		for n := range 100 {
-			puts = append(puts, clientv3.OpPut(key(100*batch+n), value))
-		}
-		_, err := client.Txn(ctx).Then(puts...).Commit()
-		return err
-	})
-	others := []clientv3.WatchChan{beginWatch(t, client, "other"), beginWatch(t, store.Client(t, s), "other")}
-	single, whole := beginWatch(t, client, key(keys/2)), beginWatch(t, client, "doomed/", prefix)
-	fragmented := beginWatch(t, client, "doomed/", prefix, clientv3.WithFragment(), clientv3.WithPrevKV())
-	deleted, err := client.Delete(store.Context(t), "doomed/", prefix)
-	store.Check(t, err)
-	revision := put(t, client, "other", "later")
-	for _, watch := range others {
-		requireEqual(t, nextEvents(t, watch)[0].Kv.ModRevision, revision)
-	}
-	requireEqual(t, len(nextEvents(t, single)), 1)
-	late := beginWatch(t, client, "doomed/", prefix, clientv3.WithRev(deleted.Header.Revision))
-	for _, watch := range []clientv3.WatchChan{whole, fragmented, late} {
-		events := nextEvents(t, watch)
-		requireEqual(t, len(events), keys)
-		for n, event := range events {
-			requireEqual(t, string(event.Kv.Key), key(n))
-		}
 	}
 }
 

@@ -42,13 +42,20 @@ impl Cluster {
 
     /// One node, whose API server has the service `store` of this description in place of etcd.
     pub(super) fn on_store(description: &str) -> Cluster {
+        let program = env!("CARGO_BIN_EXE_smrcloud");
+        let serve =
+            format!("{program} up store.toml --detach && exec {program} gateway store --etcd 127.0.0.1:2379");
+        Cluster::on_script(description, &serve)
+    }
+
+    /// One node, whose part `etcd` runs the script in the file `serve` at each start, beside `store.toml`.
+    pub(super) fn on_script(description: &str, serve: &str) -> Cluster {
         let cluster = Cluster::new(77);
         cluster.write("store.toml", description);
-        let (home, file) = (cluster.file("../home"), cluster.file("store.toml"));
-        let (home, file, program) = (home.display(), file.display(), env!("CARGO_BIN_EXE_smrcloud"));
-        let serve =
-            format!("{program} up {file} --detach && exec {program} gateway store --etcd 127.0.0.1:2379");
-        let variable = format!("KUBE_ETCD='export SMRCLOUD_HOME={home}; {serve}'");
+        cluster.write("serve", serve);
+        let (home, folder) = (cluster.file("../home"), cluster.file("."));
+        let (home, folder) = (home.display(), folder.display());
+        let variable = format!("KUBE_ETCD='export SMRCLOUD_HOME={home}; cd {folder} && . ./serve'");
         cluster.outside.run(&format!("{variable} {}", cluster.script("up")));
         cluster.step("the cluster is up");
         cluster

@@ -24,21 +24,15 @@ use crate::methods::decode;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The etcd from which an [import](super::import()) reads.
-#[derive(Debug)]
-pub struct Source {
+pub(super) struct Connection {
     origin: Uri,
     sender: SendRequest<tonic::body::Body>,
 }
 
-impl Source {
-    /// Connects to a URL with a host and a port.
-    ///
-    /// # Errors
-    /// The reason why there is no connection.
-    pub async fn connect(origin: Uri, tls: Option<ClientConfig>) -> Result<Source, Failure> {
+impl Connection {
+    pub(super) async fn open(origin: Uri, tls: Option<ClientConfig>) -> Result<Connection, Failure> {
         let host = origin.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         let port = origin.port_u16().ok_or("the URL has no port; etcd's usual one is 2379")?;
         let connect = async {
@@ -49,10 +43,10 @@ impl Source {
             let name = ServerName::try_from(host.clone())?;
             handshake(TlsConnector::from(Arc::new(config)).connect(name, stream).await?).await
         };
-        Ok(Source { sender: timeout(CONNECT_TIMEOUT, connect).await??, origin })
+        Ok(Connection { sender: timeout(CONNECT_TIMEOUT, connect).await??, origin })
     }
 
-    pub(crate) async fn call<R: Message + Default>(
+    pub(super) async fn call<R: Message + Default>(
         &self,
         path: &'static str,
         request: &impl Message,
