@@ -40,6 +40,10 @@ class Command:
     def is_offered(self) -> bool:
         return bool(self._at)
 
+    def in_folder(self, folder: Path) -> "Command":
+        """The same program with another home and log, and without an offer."""
+        return Command(self._program, folder)
+
     def use_own_offer(self) -> None:
         """Starts an offer on loopback. All later commands act there."""
         project.write_passphrase(self._folder)
