@@ -1,7 +1,7 @@
 //! Decides whether a caller may run a command, by the rules of etcd. It sees the state on which the command
 //! runs, so no change of rights comes between the two. A command without a rule needs the role `root`.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::ops::RangeInclusive;
 
 use smr_app_core::state::View;
@@ -10,8 +10,12 @@ use crate::auth::{Auth, Caller, Denial, Permission, ROOT, Role, User, require};
 use crate::command::{Command, Op, Span};
 use crate::coverage::{Coverage, End};
 use crate::history::History;
+use crate::reply::Refusal;
 use crate::tokens::Token;
 use crate::{Etcd, Step};
+
+/// Most keys of pending deletions that one check skips. Beyond that, the command waits for the deletions.
+const HIDDEN_MAX: usize = 1024;
 
 pub(crate) struct Guard {
     pub(crate) users: View<String, User>,
@@ -41,7 +45,7 @@ impl Step<'_> {
         }
     }
 
-    pub(crate) async fn authorize(&self, caller: &Caller, command: &Command) -> Result<(), Denial> {
+    pub(crate) async fn authorize(&self, caller: &Caller, command: &Command) -> Result<(), Refusal> {
         if !self.head.extension.auth.is_enabled {
             return Ok(());
         }
@@ -50,7 +54,7 @@ impl Step<'_> {
 }
 
 impl Guard {
-    pub(crate) fn check(&self, history: &History, caller: &Caller, command: &Command) -> Result<(), Denial> {
+    pub(crate) fn check(&self, history: &History, caller: &Caller, command: &Command) -> Result<(), Refusal> {
         let name = match caller {
             Caller::Gateway => return Ok(()),
             Caller::Anonymous => String::new(),
@@ -63,10 +67,14 @@ impl Guard {
                 require(!token.is_idle, Denial::IdleToken).map(|()| token.user)?
             }
         };
-        match self.users.get_unstriped(&name).filter(|_| !name.is_empty()) {
-            Some(user) if user.has(ROOT) => Ok(()),
-            user => Rights { guard: self, history, name, user, coverages: Default::default() }.check(command),
+        let user = self.users.get_unstriped(&name).filter(|_| !name.is_empty());
+        if user.as_ref().is_some_and(|user| user.has(ROOT)) {
+            return Ok(());
         }
+        let rights =
+            Rights { guard: self, history, name, user, coverages: Default::default(), hidden: 0.into() };
+        let verdict = rights.check(command);
+        if rights.hidden.get() > HIDDEN_MAX { Err(Refusal::Deleting) } else { Ok(verdict?) }
     }
 }
 
@@ -86,6 +94,8 @@ struct Rights<'a> {
     /// A certificate may name a user that does not exist.
     user: Option<User>,
     coverages: [OnceCell<Coverage>; 2],
+    /// The keys that the check has skipped because a pending deletion hides them.
+    hidden: Cell<usize>,
 }
 
 impl Rights<'_> {
@@ -155,8 +165,11 @@ impl Rights<'_> {
             next = match self.coverage(access).reach(&key) {
                 Some(End::Before(gap)) => Some((id, gap.clone())),
                 Some(End::Open) => id.checked_add(1).map(|id| (id, Vec::new())),
-                None if self.history.is_attached(id, &key) => return false,
-                None => Some((id, [&key[..], &[0]].concat())),
+                None if self.hidden.get() > HIDDEN_MAX || self.history.is_attached(id, &key) => return false,
+                None => {
+                    self.hidden.update(|count| count + 1);
+                    Some((id, [&key[..], &[0]].concat()))
+                }
             };
         }
         true

@@ -110,6 +110,20 @@ fn a_lease_with_a_foreign_key_is_closed_to_a_user_and_still_expires() {
 }
 
 #[test]
+fn a_check_of_rights_waits_for_a_large_deletion_in_place_of_walking_it() {
+    let mut store = Store { has_timers: false, ..Store::leased(0) };
+    let puts = (0..2000).map(|key| put(&format!("x{key}"), 1, 7));
+    store.call::<Executed>(Command::Txn(puts.collect())).unwrap();
+    store.write(Op::Delete(range("k", "y")));
+    let (mut store, list) = (store.guarded(), Command::Leases { from: 0 });
+    let reply = store.execute(Command::with_caller(&list.encode(), &ANN));
+    assert_eq!(borsh::from_slice::<Reply>(&reply).unwrap().result, Err(Refusal::Deleting));
+    store.has_timers = true;
+    store.pass(1000);
+    assert_eq!(store.denial(&ANN, &list), None);
+}
+
+#[test]
 fn a_slot_of_the_previous_release_knows_no_callers() {
     let mut store = Store::new();
     store.rules = SlotRules::of(Behaviour::V0_3_0);
