@@ -27,9 +27,25 @@ pub(crate) struct Rows {
 }
 
 #[derive(Clone)]
+pub(crate) enum Content {
+    /// The span was listed only once.
+    Unread,
+    Rows(Arc<Rows>),
+    /// Its rows would take the place of all other lists, and still not fit.
+    TooLarge,
+}
+
+impl Content {
+    fn bytes(&self) -> usize {
+        let Content::Rows(rows) = self else { return 0 };
+        rows.by_key.iter().map(|(key, row)| key.len() + row.len() + ROW_BYTES).sum()
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct Kept {
     span: Span,
-    pub(crate) rows: Option<Arc<Rows>>,
+    pub(crate) content: Content,
     bytes: usize,
     used: Instant,
 }
@@ -43,12 +59,14 @@ impl KeptLists {
         self.all().iter().find(|it| it.span == *span).cloned()
     }
 
-    pub(crate) fn keep(&self, span: Span, rows: Option<Arc<Rows>>) {
-        let sizes = rows.iter().flat_map(|it| &it.by_key).map(|(key, row)| key.len() + row.len() + ROW_BYTES);
-        let bytes = smr_wire::encoded_len(&span) + sizes.sum::<usize>();
+    pub(crate) fn keep(&self, span: Span, content: Content) {
+        let bytes = smr_wire::encoded_len(&span) + content.bytes();
+        if bytes > BYTES_MAX {
+            return self.keep(span, Content::TooLarge);
+        }
         let (mut all, later) = (self.all(), self.clone());
         all.retain(|it| it.span != span);
-        all.push_back(Kept { span, rows, bytes, used: Instant::now() });
+        all.push_back(Kept { span, content, bytes, used: Instant::now() });
         while all.len() > LISTS_MAX || all.iter().map(|it| it.bytes).sum::<usize>() > BYTES_MAX {
             all.pop_front();
         }
@@ -60,5 +78,22 @@ impl KeptLists {
 
     fn all(&self) -> MutexGuard<'_, VecDeque<Kept>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_list_beyond_the_limit_displaces_no_other_one() {
+        let (lists, row) = (KeptLists::default(), Bytes::from(vec![0; 1 << 20]));
+        let span = |key: u8| Span { key: vec![key], end: vec![key + 1] };
+        for (key, count) in [(1, 1), (2, u8::MAX)] {
+            let by_key = (0..=count).map(|number| (vec![key, number], row.clone())).collect();
+            lists.keep(span(key), Content::Rows(Arc::new(Rows { at: Point::before(1), by_key })));
+        }
+        let contents = [1, 2].map(|key| lists.get(&span(key)).unwrap().content);
+        assert!(matches!(contents, [Content::Rows(_), Content::TooLarge]));
     }
 }

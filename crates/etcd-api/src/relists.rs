@@ -9,7 +9,7 @@ use smr_etcd_store::{Changes, Command, Listing, Point, Span};
 use smr_proto::etcd::{KeyValue, RangeRequest, RangeResponse};
 use tonic::Status;
 
-use crate::kept_lists::{BYTES_MAX, ROW_BYTES, Rows};
+use crate::kept_lists::{BYTES_MAX, Content, ROW_BYTES, Rows};
 use crate::lists::{is_plain, ranged, wanted};
 use crate::store::Store;
 
@@ -22,7 +22,7 @@ pub(crate) fn applies(request: &RangeRequest, listing: &Listing, bytes: usize) -
     (BYTES_PER_PAGE..BYTES_MAX).contains(&bytes) && fits() && is_plain(request) && !request.serializable
 }
 
-/// All rows of a listing, unless its span is new or its point is older than that of the kept rows.
+/// All rows of a listing, unless its span is new or too large, or the kept rows are of a later point.
 pub(crate) async fn rows(
     store: &Store,
     request: &RangeRequest,
@@ -31,13 +31,14 @@ pub(crate) async fn rows(
 ) -> Result<Option<Arc<Rows>>, Status> {
     let (span, at) = (wanted(request).span, listing.at);
     let Some(kept) = store.lists.get(&span) else {
-        store.lists.keep(span, None);
+        store.lists.keep(span, Content::Unread);
         return Ok(None);
     };
-    let updated = match kept.rows {
-        Some(rows) if rows.at > at => return Ok(None),
-        Some(rows) => update(store, &span, &rows, at, bytes / BYTES_PER_PAGE).await,
-        None => None,
+    let updated = match kept.content {
+        Content::TooLarge => return Ok(None),
+        Content::Rows(rows) if rows.at > at => return Ok(None),
+        Content::Rows(rows) => update(store, &span, &rows, at, bytes / BYTES_PER_PAGE).await,
+        Content::Unread => None,
     };
     let rows = Arc::new(if let Some(rows) = updated {
         rows
@@ -46,7 +47,7 @@ pub(crate) async fn rows(
         ranged(store, request, listing.clone(), |page| apply(&mut rows, page)).await?;
         rows
     });
-    store.lists.keep(span, Some(Arc::clone(&rows)));
+    store.lists.keep(span, Content::Rows(Arc::clone(&rows)));
     Ok(Some(rows))
 }
 

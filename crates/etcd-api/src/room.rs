@@ -84,7 +84,8 @@ pub(crate) struct Claim {
 impl Claim {
     /// Whether the response may be built at once. Otherwise it has to [`wait`](Claim::wait).
     pub(crate) fn enter(&mut self, Expected { bytes, is_whole }: Expected) -> bool {
-        self.room = self.rooms.room_for(bytes);
+        // A first page may end among deleted keys, before all large values. So no unfinished list is small.
+        self.room = self.rooms.room_for(if is_whole { bytes } else { bytes.max(SMALL_BYTES_MAX + 1) });
         let Some(room) = &self.room else { return true };
         if !room.ledger.borrow().admits(self.connection) {
             return false;
@@ -236,6 +237,14 @@ mod tests {
         assert!(list.now_or_never().is_some());
         drop(unread);
         assert!(rooms.large.ledger.borrow().held.is_empty());
+    }
+
+    #[test]
+    fn a_list_with_a_tiny_first_page_takes_a_turn() {
+        let (rooms, tiny) = (Rooms::new(), Expected { bytes: 50, is_whole: false });
+        let mut building = Vec::from_iter((0..MEDIUM.turns).map(|_| claim(&rooms, 0)));
+        assert!(building.iter_mut().all(|claim| claim.enter(tiny)));
+        assert!(!claim(&rooms, 1).enter(tiny) && claim(&rooms, 1).enter(Expected { is_whole: true, ..tiny }));
     }
 
     #[test]
