@@ -24,7 +24,7 @@ numbers are JSON integers:
       signature    96 bytes   the service's, over the root of all replies of the slot
 
 A proof that names its question has `envelope` in place of `client`, `session` and `number`. Those are the bytes of
-the question (docs/web/gateway.md). Its line continues with the sender, the command and the outcome.
+the question (docs/coding/web.md). Its line continues with the sender, the command and the outcome.
 
 An outcome is one byte that says which, and then its content (Borsh; integers are little endian):
 

@@ -3,7 +3,7 @@ info:
   title: SMRCloud gateway
   version: "0.4.0"
   description: >-
-    The HTTP interface of `smrcloud gateway`; docs/gateway.md has the rules. Clients must tolerate further
+    The HTTP interface of `smrcloud gateway`; docs/reference/http.md has the rules. Clients must tolerate further
     fields and codes in responses.
   license: { name: MIT OR Apache-2.0, identifier: MIT OR Apache-2.0 }
 servers:
@@ -39,14 +39,16 @@ paths:
     post:
       operationId: command
       summary: Execute a declared command with named arguments. /v1/openapi.json has the types of each.
+      description: A fallback of the program is never called.
       parameters:
         - { name: verb, in: path, required: true, schema: { type: string } }
         - name: deadline_ms
           in: query
+          description: The time until the response. The command expires a little earlier.
           schema: { type: integer, minimum: 1, maximum: 3600000, default: 30000 }
         - name: proof
           in: query
-          description: The response is then an object with `result`, and a `proof` that names the command.
+          description: The response is then an object with `result`, and a `proof` that names the command. A refusal or fault has `proof` beside its `code`.
           schema: { type: boolean, default: false }
         - name: Idempotency-Key
           in: header
@@ -72,6 +74,7 @@ paths:
     get:
       operationId: openapi
       summary: Describe the declared commands of the program that runs now.
+      description: The document follows a release at once. Its `info.version` is a digest of the declarations, which must fit into one reply.
       responses:
         "200":
           description: An OpenAPI 3.1 document.
@@ -84,7 +87,7 @@ paths:
       - { $ref: "#/components/parameters/Stream" }
     get:
       operationId: subscribe
-      summary: Follow the events of a readable stream; docs/streams.md has the rules.
+      summary: Follow the events of a readable stream.
       parameters:
         - name: from
           in: query
@@ -127,6 +130,7 @@ paths:
     post:
       operationId: claim
       summary: Take or renew the lease of a consumer, and create the consumer if necessary.
+      description: Subscribe from the cursor in the response, unchanged. After `lease_lost` or another epoch, begin again.
       requestBody:
         required: true
         content:
@@ -147,7 +151,7 @@ paths:
                 type: object
                 required: [epoch, cursor]
                 properties:
-                  epoch: { type: integer, format: uint64 }
+                  epoch: { type: integer, format: uint64, description: Names this lease in the further requests. }
                   cursor:
                     type: string
                     description: >-
@@ -172,9 +176,9 @@ paths:
               additionalProperties: false
               required: [worker, epoch, cursor]
               properties:
-                worker: { type: string }
-                epoch: { type: integer, format: uint64 }
-                cursor: { type: string }
+                worker: { type: string, description: As in the claim. }
+                epoch: { type: integer, format: uint64, description: From the response to the claim. }
+                cursor: { type: string, description: Of the event. }
                 failure: { type: string, description: "The reason, if the attempt has failed." }
       responses:
         "200":
@@ -195,6 +199,7 @@ paths:
     post:
       operationId: acknowledge
       summary: Note that an event and all earlier ones are handled.
+      description: Each redelivered event needs its own acknowledgement.
       requestBody:
         required: true
         content:
@@ -204,9 +209,9 @@ paths:
               additionalProperties: false
               required: [worker, epoch, cursor]
               properties:
-                worker: { type: string }
-                epoch: { type: integer, format: uint64 }
-                cursor: { type: string }
+                worker: { type: string, description: As in the claim. }
+                epoch: { type: integer, format: uint64, description: From the response to the claim. }
+                cursor: { type: string, description: Of the event. }
                 aside: { type: string, description: The reason why this event is set aside instead. }
       responses:
         "200":
@@ -230,6 +235,7 @@ paths:
     get:
       operationId: health
       summary: Report whether the gateway runs, without asking the service.
+      description: It also answers while the gateway is at its limits.
       responses:
         "200":
           description: The gateway runs. HEAD is answered too.
@@ -281,6 +287,7 @@ components:
   schemas:
     Call:
       type: object
+      description: It has exactly one of `words`, `command` and `command_base64`.
       additionalProperties: false
       oneOf:
         - required: [command]
@@ -288,46 +295,56 @@ components:
         - required: [command_base64]
       properties:
         command: { type: string, description: The application gets this text unchanged. }
-        words: { type: array, minItems: 1, items: { type: string }, description: Quoted as necessary. }
-        command_base64: { type: string, contentEncoding: base64 }
-        deadline_ms: { type: integer, minimum: 1, maximum: 3600000, default: 30000 }
+        words: { type: array, minItems: 1, items: { type: string }, description: The gateway quotes them as necessary. Use this for text from users. }
+        command_base64: { type: string, contentEncoding: base64, description: The command as any bytes. }
+        deadline_ms:
+          type: integer
+          minimum: 1
+          maximum: 3600000
+          default: 30000
+          description: The time until the response. The command expires a little earlier.
         proof: { type: boolean, default: false, description: Asks for the proof of the answer. }
     Answer:
       type: object
       required: [reply, reply_base64, refused]
       properties:
         reply: { type: [string, "null"], description: Null if the reply is not UTF-8. }
-        reply_base64: { type: string, contentEncoding: base64 }
-        refused: { type: boolean, description: "Whether the reply begins with `error: `." }
-        proof: { $ref: "#/components/schemas/Proof" }
+        reply_base64: { type: string, contentEncoding: base64, description: The reply as any bytes. }
+        refused: { type: boolean, description: "Whether the reply begins with `error: `, which a stored value may do too." }
+        proof: { $ref: "#/components/schemas/Proof", description: If the call has asked for it. }
     Proof:
       type: object
-      description: The document that examples/verify_reply.py defines.
+      description: >-
+        The document that examples/verify_reply.py defines. The proof of /v1/commands has the `envelope` of the
+        command in place of `client`, `session` and `number`.
       required:
         [service, service_key, client, session, number, outcome, slot, index, count, siblings, signature]
       properties:
-        service: { $ref: "#/components/schemas/Hex" }
-        service_key: { $ref: "#/components/schemas/Hex" }
-        client: { $ref: "#/components/schemas/Hex" }
-        session: { type: integer, format: uint64 }
-        number: { type: integer, format: uint64 }
-        outcome: { $ref: "#/components/schemas/Hex" }
-        slot: { type: integer, format: uint64 }
-        index: { type: integer, format: uint32 }
-        count: { type: integer, format: uint32 }
-        siblings: { type: array, items: { $ref: "#/components/schemas/Hex" } }
-        signature: { $ref: "#/components/schemas/Hex" }
+        service: { $ref: "#/components/schemas/Hex", description: Compare it with a descriptor that you trust. }
+        service_key: { $ref: "#/components/schemas/Hex", description: Compare it with a descriptor that you trust. }
+        client: { $ref: "#/components/schemas/Hex", description: The public key of the gateway. }
+        session: { type: integer, format: uint64, description: The session of the command. }
+        number: { type: integer, format: uint64, description: The number of the command in its session. }
+        outcome: { $ref: "#/components/schemas/Hex", description: The encoded answer. }
+        slot: { type: integer, format: uint64, description: The position in the history of the service. }
+        index: { type: integer, format: uint32, description: The position of the reply in its Merkle tree. }
+        count: { type: integer, format: uint32, description: The leaves of that tree. }
+        siblings: { type: array, items: { $ref: "#/components/schemas/Hex" }, description: The path to its root. }
+        signature: { $ref: "#/components/schemas/Hex", description: The signature of the service. }
     Descriptor:
       type: object
       required: [name, service, service_key, endpoints, proofs, client, command_bytes_max]
       properties:
-        name: { type: string }
-        service: { $ref: "#/components/schemas/Hex" }
-        service_key: { $ref: "#/components/schemas/Hex" }
-        endpoints: { type: array, items: { type: string } }
-        proofs: { type: array, items: { type: string, examples: [certified, channel] } }
+        name: { type: string, description: The name of the service. }
+        service: { $ref: "#/components/schemas/Hex", description: The id of the service. }
+        service_key: { $ref: "#/components/schemas/Hex", description: The key that verifies its replies. }
+        endpoints: { type: array, items: { type: string }, description: The addresses of its replicas. }
+        proofs:
+          type: array
+          items: { type: string, examples: [certified, channel] }
+          description: The kinds of proof that a client accepts, such as `certified` and `channel`.
         client: { $ref: "#/components/schemas/Hex", description: The public key of the gateway. }
-        command_bytes_max: { type: integer }
+        command_bytes_max: { type: integer, description: The largest command that the service takes. }
     Health:
       type: object
       required: [calls, keys_bytes]
@@ -339,7 +356,7 @@ components:
       type: object
       required: [code, error]
       properties:
-        code: { type: string }
+        code: { type: string, description: The kind of the failure. }
         error: { type: string, description: A sentence for people. }
         proof: { type: object, description: "With `?proof=true`, if the service has given this outcome." }
     Hex: { type: string, pattern: "^([0-9a-f]{2})*$" }

@@ -1,4 +1,4 @@
-# A key-value store that survives the loss of a zone. See docs/kubernetes/operator.md.
+# A key-value store that survives the loss of a zone. See docs/operating/kubernetes.md.
 apiVersion: smrcloud.com/v1alpha1
 kind: ReplicatedService
 metadata:

@@ -1,4 +1,4 @@
-# The supervisor of a zone of the service `kv`. See docs/kubernetes/places.md.
+# The supervisor of a zone of the service `kv`. See docs/operating/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

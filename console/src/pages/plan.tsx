@@ -11,7 +11,7 @@ interface Estimate {
   high: number;
 }
 
-/** docs/planning.md describes it. */
+/** docs/concepts/planning.md describes it. */
 interface Prediction {
   survives: string[];
   is_trial: boolean;

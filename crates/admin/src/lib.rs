@@ -11,7 +11,7 @@
 //! route, a command, and `--at`. The machine that performs it also writes its [`Answer`], so the output is
 //! the same everywhere.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

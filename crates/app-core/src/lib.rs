@@ -3,7 +3,7 @@
 //! `smr-app` re-exports all of it, and adds the built-in applications. Its items are stable under those
 //! names. Only a crate that `smr-app` imports depends on this one.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 pub mod application;
 mod behaviour;

@@ -1,4 +1,4 @@
-//! Fuzzes a program of any language. `docs/fuzzing.md` says what it finds.
+//! Fuzzes a program of any language. `docs/coding/testing.md` says what it finds.
 //!
 //! ```text
 //!   Generator --step--> Lab: a trial on two different machines --symptom--> investigation --> Finding
@@ -8,7 +8,7 @@
 //! `generator`, `shrink`, `calendar` and `warnings` are pure. `lab` runs the processes, and `campaign` is the
 //! loop around them all. `cost` measures the verbs for the planner.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod calendar;
 mod callers;

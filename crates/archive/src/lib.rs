@@ -15,7 +15,7 @@
 //!
 //! The owner of the store sees names and sizes, and can remove objects. It cannot read, change or rename one.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod archive;
 mod cipher;

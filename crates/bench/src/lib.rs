@@ -15,7 +15,7 @@
 //! - `answers`: the time for which clients wait;
 //! - `cost`: the resources that the replicas used.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod answers;
 mod chance;

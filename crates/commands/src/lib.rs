@@ -1,5 +1,5 @@
 //! The declared commands of a program, and what the bytes of a command mean. Programs in all languages use
-//! this crate, so they accept and refuse alike. `docs/commands.md` has the rules.
+//! this crate, so they accept and refuse alike. `docs/coding/commands.md` has the rules.
 //!
 //! ```text
 //!   Declaration --> Commands --bytes--> a Call of a handler, with checked arguments
@@ -10,7 +10,7 @@
 //! The texts of this crate are replies. Replicas with other texts would disagree, so a released text changes
 //! only with a version.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod allow;
 mod catalog;

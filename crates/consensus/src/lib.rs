@@ -22,7 +22,7 @@
 //!   [`absences`] (closed and silent links), [`turnaround`] (slow primaries), [`view_change_votes`] (votes
 //!   for another view).
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(
     missing_docs,

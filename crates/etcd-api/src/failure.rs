@@ -59,7 +59,9 @@ pub(crate) fn of_queue(status: Status) -> Status {
 }
 
 pub(crate) fn unimplemented(what: &str) -> Status {
-    Status::unimplemented(format!("smrcloud does not implement {what}; docs/etcd.md names what replaces it"))
+    Status::unimplemented(format!(
+        "smrcloud does not implement {what}; docs/operating/etcd.md names what replaces it"
+    ))
 }
 
 pub(crate) fn needs_upgrade() -> Status {
@@ -90,7 +92,9 @@ pub(crate) fn refused(refusal: Refusal) -> Status {
         Refusal::TooLarge => too_large(),
         Refusal::NoSpace => Status::resource_exhausted("etcdserver: mvcc: database space exceeded"),
         Refusal::Corrupt => Status::data_loss("etcdserver: corrupt cluster"),
-        Refusal::Importing => Status::failed_precondition("an import into the store runs, or has broken off"),
+        Refusal::Importing => Status::failed_precondition(
+            "an import into the store runs, or was interrupted; repeat `smrcloud import` to finish it",
+        ),
         Refusal::Used => Status::failed_precondition("the store has been used already"),
         _ => Status::aborted("the store has received only a part of the request; it has had no effect"),
     }

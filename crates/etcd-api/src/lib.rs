@@ -15,7 +15,7 @@
 //! `check` refuses requests as etcd does, and `failure` has its error texts.
 //! `snapshot` writes the file of an etcd, by `schema` and `bolt`. `import` copies one, or a running etcd.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod alarms;
 mod api;

@@ -47,7 +47,7 @@ impl Error {
 
 /// The kind of an [`Error`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "docs/gateway.md explains each code")]
+#[expect(missing_docs, reason = "docs/reference/errors.md explains each code")]
 pub enum Code {
     Invalid,
     Forbidden,

@@ -143,8 +143,9 @@ impl Gateway {
     pub async fn call_in(self: &Arc<Self>, lane: Lane, call: Call) -> Result<Answer, Error> {
         let Descriptor { service, service_key, ref proofs, ref name, .. } = self.config.descriptor;
         if call.wants_proof && proofs.contains(&ProofKind::Channel) {
-            return Err(Code::Invalid
-                .because("this service gives no proofs: with `against = \"crash\"` see docs/clients.md"));
+            return Err(Code::Invalid.because(
+                "this service gives no proofs: with `against = \"crash\"` see docs/coding/calling.md",
+            ));
         }
         let (command, began) = (self.bytes_of(call.command)?, Instant::now());
         // Its reply has another leaf, and the table of keys knows no users.

@@ -14,7 +14,7 @@
 //!
 //! Another API, such as that of etcd, gives its [`Routes`] to [`serve_routes`], and uses [`Gateway::call`].
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod admission;
 mod budget;

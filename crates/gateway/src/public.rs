@@ -1,5 +1,5 @@
 //! The gateway for browsers and other callers from the web. It carries their calls, and the replicas decide
-//! about them. `docs/web/gateway.md` has its routes and limits.
+//! about them. `docs/coding/web.md` has its routes and limits.
 //!
 //! ```text
 //!   entrance -> sites -> cors -> routes -+- signed by a browser: signatures -+-> envelopes -> windows

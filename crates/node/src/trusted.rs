@@ -1,5 +1,5 @@
 //! The runtime of the trusted core: where the registers of [`smr_consensus::trusted_core`] are kept, and how
-//! a replica asks for signatures. `docs/security.md` says which attacks each backing stops.
+//! a replica asks for signatures. `docs/concepts/threat-model.md` says which attacks each backing stops.
 //!
 //! ```text
 //!   replica's process                                core's process

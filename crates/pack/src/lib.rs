@@ -13,7 +13,7 @@
 //!
 //! A pack may run its application in [`confinement`]. The [`governor`] decides its limit of cores.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -14,7 +14,7 @@
 //! - [`blueprint`]: the result, which is deployed and stored;
 //! - [`place`]: engines, machines and clusters that run replicas.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -2,7 +2,7 @@
 //!
 //! Under full load, a command takes `(command_ms + application_ms) / cores + serial_ms`, as in Amdahl's law.
 //! Both costs come from a [`Sample`]: one of the user's machine, or a row of the table of protocols in
-//! `docs/performance.md`. Full load means [`CLIENTS`] clients that share [`CONNECTIONS`] connections.
+//! `docs/reference/benchmarks.md`. Full load means [`CLIENTS`] clients on [`CONNECTIONS`] connections.
 
 use serde::{Deserialize, Serialize};
 use smr_consensus::profile::Profile;
@@ -156,7 +156,7 @@ impl Parts {
     }
 }
 
-/// A protocol in the table of `docs/performance.md`. The figures are those of a [`Sample`] in its order, but
+/// A protocol in `docs/reference/benchmarks.md`. The figures are those of a [`Sample`] in its order, but
 /// with the processor time of all replicas together.
 struct Row {
     replicas: f64,

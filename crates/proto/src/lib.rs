@@ -3,7 +3,7 @@
 //! The generated code is committed, so a build needs no generator.
 //! `RECORD=1 cargo test -p smr-proto -F generator` writes it.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 /// The package `smrcloud.v1`.
 #[allow(clippy::all, reason = "generated")]

@@ -42,7 +42,7 @@
 //! - Timers, signatures and further records do not wait. [`Gate`] holds back the other effects.
 //! - Before records are dropped ([`Effect::Prune`]), the records that replace them are on disk.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(
     missing_docs,

@@ -9,7 +9,7 @@
 //! The state, the locks and their order stay in the replica, in the containers and the scheduler that Rust
 //! applications use. The process only computes what lies between two operations of a command.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod broken;
 mod declaration;

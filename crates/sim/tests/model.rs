@@ -1,5 +1,5 @@
 //! Explores every interleaving of a small case of PBFT, with the engine of production.
-//! `docs/internals/testing.md` lists what it does not cover.
+//! `crates/sim/README.md` lists what it does not cover.
 //!
 //! ```text
 //!   cargo test -p smr-sim model:: -- --include-ignored --skip extended_           about a minute

@@ -1,5 +1,5 @@
-//! Explores every interleaving of small cases of `docs/internals/confirmation.md`, which also lists the
-//! bounds. It models the design, and shares no code with the replica.
+//! Explores every interleaving of small cases of `docs/internals/confirmation.md`.
+//! `crates/sim/README.md` lists the bounds. It models the design, and shares no code with the replica.
 //!
 //! These reductions keep it small:
 //!

@@ -1,5 +1,5 @@
 //! Explores every interleaving of a small case of `lanes`, with the engine and the trusted cores of
-//! production. `docs/internals/testing.md` lists what it does not cover.
+//! production. `crates/sim/README.md` lists what it does not cover.
 //!
 //! ```text
 //!   cargo test -p smr-sim model_lanes:: -- --include-ignored --skip extended_     small cases

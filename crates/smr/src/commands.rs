@@ -21,7 +21,7 @@ use outline::{AddTypes, Outline};
 use schemas::Schemas;
 
 /// The declared commands of the application `A`. They are checked, listed by `help` and served by the gateway
-/// like those of the other languages; see `docs/commands.md`.
+/// like those of the other languages; see `docs/coding/commands.md`.
 ///
 /// ```
 /// use smr::{Application, Command, Commands, Context, Declared, Refusal, State, Table};

@@ -27,6 +27,7 @@ pub(crate) struct Callee {
     /// `None` if the descriptor does not name the application, or names it in the form of a later release.
     #[serde(default, deserialize_with = "if_known")]
     pub(crate) application: Option<Application>,
+    /// The size of the largest command.
     #[serde(default = "usual_command_bytes_max")]
     pub(crate) command_bytes_max: u32,
     /// The quota of a store for the clients of etcd.

@@ -1,6 +1,6 @@
 //! The verbs. Each one has a file with its arguments and its code, a `mod` line, and a line in the list.
 //! Those that only pass their arguments on share `entry_points`, and those that only submit a request come
-//! from [`smr_admin::operations::list`].
+//! from [`smr_admin::operations::list`]. Each visible one has examples in `help/examples.txt`.
 
 mod administrator;
 mod adopt;
@@ -36,6 +36,7 @@ mod export;
 mod fleet;
 mod fuzz;
 mod gateway;
+pub(crate) mod help;
 mod image;
 mod import;
 mod init;
@@ -117,6 +118,14 @@ macro_rules! verbs {
 verbs! {
     "Run a service" {
         /// Deploy a service, and show its health until Ctrl-C.
+        ///
+        /// When the replicas are ready, a new client opens a session and verifies the answer, unless the
+        /// service lists its clients. The application gets no command from this test, and `up` does not fail
+        /// if 5 s pass without the answer. It also succeeds while up to f replicas do not start; `status
+        /// --check` tests for that.
+        ///
+        /// The exit code is 1 if the service runs, but keeps its old program, settings, list of clients or
+        /// members. Without --detach, `up` warns of that at once, and supervises the service.
         Up: up at;
         /// Send one command to a service and check the answer's proof.
         ///
@@ -127,6 +136,9 @@ verbs! {
         /// other reads of arbitrary values, use --json or --out and check the answer yourself.
         Call: call at;
         /// Show the replicas of a service, or list all services.
+        ///
+        /// Without --check, the exit code is 1 for a service that does not answer, and 4 if its replicas
+        /// report different histories.
         Status: status at;
         /// Show the services in a browser.
         ///
@@ -134,8 +146,10 @@ verbs! {
         /// offer.
         Console: console;
         /// Print the logs of a service's replicas, in the order of time.
+        ///
+        /// The exit code is 1 if a machine is out of reach, unless --follow is given.
         Logs: logs at;
-        /// Show the containers, entries, timers and waiting commands.
+        /// Show the collections, entries, timers and waiting commands.
         ///
         /// They come from a certified state with everything that was acknowledged before the command began,
         /// or from a backup. The service takes a checkpoint, and sends the parts with the selected entries.
@@ -149,7 +163,8 @@ verbs! {
         Timers: timers at;
         /// Stop a service.
         ///
-        /// Its state and keys stay on disk, unless --erase is given.
+        /// Its state and keys stay on disk, unless --erase is given. The exit code is 1 if a machine is out
+        /// of reach, unless --abandon is given.
         Down: down at;
     }
     "Describe and test" {
@@ -172,11 +187,14 @@ verbs! {
         Calibrate: calibrate;
         /// Test an application of any language for determinism.
         ///
-        /// Runs each command in two processes, and reports what differs. Commands come from standard input,
-        /// one a line. `!pass TIME` lets agreed time pass, `!as N` changes the client, and `!restore`
-        /// continues from a checkpoint in new processes. `& COMMAND` runs side by side with the next command.
-        /// `!user NAME [ROLE...]` and `!anonymous` act as a visitor from the web.
-        /// With --interleave, any commands are checked for lost updates and deadlocks.
+        /// Runs each command in two processes, without a service, and reports what differs. Commands come
+        /// from standard input, one a line. `!pass TIME` lets agreed time pass; a number alone is
+        /// milliseconds. `!as N` changes the client, and `!restore` continues from a checkpoint in new
+        /// processes. `& COMMAND` runs side by side with the next command. `!user NAME [ROLE...]` and
+        /// `!anonymous` act as a visitor from the web.
+        ///
+        /// The exit code is 1 if the processes differ, or a script expects other results. With --interleave
+        /// or `!interleave`, it is also 1 after a lost update or a deadlock.
         Try: trial;
         /// Generate commands for an application, and find its mistakes.
         ///
@@ -185,6 +203,14 @@ verbs! {
         /// code is 1 after a finding.
         Fuzz: fuzz;
         /// Load a service with your commands or a YCSB workload.
+        ///
+        /// With --commands, the commands have their real effects, and `bench` sends nothing else. The report
+        /// has the rate, the latency, the refusals and the faults, in all and for each of the first 64 verbs.
+        /// Rates and latencies include refusals and faults. The exit code is 1 if all commands were refused,
+        /// or if one had a fault, or still has no answer 5 s after the end.
+        ///
+        /// A YCSB workload needs the built-in `kv`, and loads its records first. `kv` stores whole values, so
+        /// an update of one field reads the record first, unless the workload has `writeallfields=true`.
         Bench: bench at;
         /// Run replicas in the simulator, with faults and adversaries.
         Simulate: simulate;
@@ -249,14 +275,16 @@ verbs! {
         /// Create a service, or change it to what its description asks for.
         ///
         /// A script may repeat this. In a change, clients keep the service key, and notice nothing. A new
-        /// service gets a supervisor in the background. Only `up` starts a stopped service.
+        /// service gets a supervisor in the background. Only `up` starts a stopped service. The exit code is
+        /// 1 if the service runs, but keeps its old program, settings, list of clients or members.
         Apply: apply at;
         /// List the last releases of a service.
         Releases: releases at;
         /// Return to an earlier release, and keep the state.
         ///
         /// The service answers meanwhile. A migration without a reverse step forbids it. A second rollback
-        /// goes further back. A stopped service is started in the background.
+        /// goes further back. A stopped service is started in the background. The exit code is 1 if no such
+        /// release is kept, or the service keeps its current one.
         Rollback: rollback at;
         /// Replace all replicas in turn by new ones with new keys.
         Rejuvenate: rejuvenate at;
@@ -290,13 +318,15 @@ verbs! {
         ///
         /// It first shows what is left, which changes nothing. The service continues only after a
         /// confirmation: under its key if enough replicas still have their keys, or else under a new one.
+        /// With --json and without --yes, it only prints the report. Without a confirmation, --adopt and
+        /// --stalled change nothing, and exit with 1.
         Rescue: rescue at;
     }
     "Use an offer" {
         /// Store the token for a provider's offer.
         ///
-        /// Then `plan`, `up`, `apply`, `call`, `status` and the other commands for a service take `--at URL`.
-        /// The token comes from the terminal or from standard input.
+        /// Then `plan`, `up`, `apply`, `call`, `status` and each other command whose help lists --at can act
+        /// at the offer. The token comes from the terminal or from standard input.
         Login: login;
         /// List the last operations, or follow or cancel one.
         Operations: operations at;

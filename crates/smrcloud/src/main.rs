@@ -10,6 +10,8 @@ mod commands;
 mod destination;
 mod environment;
 mod input;
+#[cfg(test)]
+mod manual;
 mod offer;
 mod output;
 mod packed;

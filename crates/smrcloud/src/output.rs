@@ -75,7 +75,7 @@ impl Output {
     /// error.
     pub(crate) fn warning(self, text: &str) {
         let text = match self.json {
-            true => serde_json::json!({ "warning": text }).to_string(),
+            true => serde_json::json!(Warning { warning: text }).to_string(),
             false => fitted(&format!("warning: {text}")),
         };
         to_stderr(&text);
@@ -303,30 +303,69 @@ impl Trouble {
 impl Trouble {
     /// The error for programs. For errors in a file, it contains positions instead of excerpts.
     pub(crate) fn json(&self) -> serde_json::Value {
+        let (error, help) = (self.what.as_str(), self.help.as_deref());
+        let plain = ErrorLine { error, help, reason: None, problems: None, further: None };
         let Some(Problems { problems, further, .. }) = &self.mistakes else {
             let mut json = self.details.as_deref().cloned().unwrap_or_default();
-            (json["error"], json["help"]) = (self.what.clone().into(), self.help.clone().into());
-            if let Some(reason) = self.reason {
-                json["reason"] = reason.into();
-            }
+            let own = serde_json::json!(ErrorLine { reason: self.reason, ..plain });
+            own.as_object().into_iter().flatten().for_each(|(name, value)| json[name] = value.clone());
             return json;
         };
-        let place = |problem: &Problem| {
-            serde_json::json!({
-                "message": problem.message,
-                "file": problem.file,
-                "line": problem.line,
-                "column": problem.column,
-                "advice": problem.help,
-            })
-        };
         let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
-        serde_json::json!({
-            "error": messages.join("; "),
-            "help": self.help,
-            "problems": problems.iter().map(place).collect::<Vec<_>>(),
-            "further": further,
+        serde_json::json!(ErrorLine {
+            error: &messages.join("; "),
+            problems: Some(problems.iter().map(Mistake::of).collect()),
+            further: Some(*further),
+            ..plain
         })
+    }
+}
+
+#[derive(Serialize)]
+struct Warning<'a> {
+    /// The warning in words.
+    warning: &'a str,
+}
+
+#[derive(Serialize)]
+struct ErrorLine<'a> {
+    /// What has failed, and why.
+    error: &'a str,
+    /// What to do about it.
+    help: Option<&'a str>,
+    /// The kind of error. For `call`, it is `expired` if the service did not execute the command in time, and
+    /// never will; `forbidden` if the client may not give it; `state_full` if the state exceeds its limit; or
+    /// `try_later` if its verb is paused, or too few replicas confirmed it. `import` has `bad_rows`.
+    /// `fuzz --against` has `program_fails`, `outdated`, `in_memory` and `no_commands`. With `--at`, it may
+    /// be a reason of the offer's API.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
+    /// The mistakes in a description. The bad rows of `import` have only `line` and `message`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problems: Option<Vec<Mistake<'a>>>,
+    /// The number of mistakes that `problems` leaves out. Of a description, it lists the first 16.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    further: Option<usize>,
+}
+
+#[derive(Serialize)]
+struct Mistake<'a> {
+    /// What is wrong.
+    message: &'a str,
+    /// The file, as the command line names it.
+    file: &'a str,
+    /// The line, from 1.
+    line: usize,
+    /// The column in characters, from 1.
+    column: usize,
+    /// The correction.
+    advice: &'a str,
+}
+
+impl Mistake<'_> {
+    fn of(problem: &Problem) -> Mistake<'_> {
+        let Problem { message, file, line, column, help, .. } = problem;
+        Mistake { message, file, line: *line, column: *column, advice: help }
     }
 }
 

@@ -162,10 +162,10 @@ fn the_code_map_fits_one_screen() {
 
 #[test]
 fn a_library_is_listed_as_stable_or_marked_as_internal() {
-    let page = read(&crates().join("../docs/stability.md"));
+    let page = read(&crates().join("../docs/reference/stability.md"));
     for name in floors().into_keys() {
         let Ok(root) = fs::read_to_string(crates().join(name).join("src/lib.rs")) else { continue };
-        let is_listed = page.contains(&format!("(../crates/{name}/src/lib.rs)"));
+        let is_listed = page.contains(&format!("(../../crates/{name}/src/lib.rs)"));
         assert_ne!(is_listed, root.contains("//! **Internal to SMRCloud**"), "{name}");
     }
 }

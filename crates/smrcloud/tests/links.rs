@@ -32,10 +32,10 @@ fn pages_that_code_names_exist() {
 
 #[test]
 fn a_link_to_a_missing_file_or_heading_is_noticed() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/security.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operating/keys.md");
     assert!(exists(&page, "#the-administrators-key"));
     assert!(!exists(&page, "#the-administrator"));
-    assert!(!exists(&page, "../README.md#the-administrators-key"));
+    assert!(!exists(&page, "../../README.md#the-administrators-key"));
     assert!(!exists(&page, "README.md"));
 }
 

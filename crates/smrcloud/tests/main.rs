@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They are one program, so generic code is compiled and linked once.
 
 mod compat;
+mod excerpts;
 mod hosts;
 mod house;
 mod links;

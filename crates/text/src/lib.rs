@@ -6,7 +6,7 @@
 //!   parts of messages. [`untrusted`] makes text from other programs safe to print. [`layout`] fits lines
 //!   and tables into a terminal.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

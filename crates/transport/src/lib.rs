@@ -7,7 +7,7 @@
 //! - [`dial`]: TCP connections to them, which notice that the other machine has vanished;
 //! - [`outbound`]: HTTP requests to URLs that others have chosen.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 pub mod address;
 pub mod dial;

@@ -9,7 +9,7 @@
 //! Each process serves a [`local`] replica; Rust's test kit has two of them in the process of the test.
 //! [`interleavings`] compares commands that ran side by side with their serial orders.
 //!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/stability.md`.
+//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod caller;
 mod error;

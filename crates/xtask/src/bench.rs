@@ -1,4 +1,4 @@
-//! Measures services on this machine, and writes the results into `docs/performance.md`.
+//! Measures services on this machine, and writes the results into `docs/reference/benchmarks.md`.
 //!
 //! ```text
 //!   release build -> for each section: up -> load -> rounds -> down -> medians -> table and plot -> page

@@ -4,8 +4,8 @@ mod bench;
 mod dist;
 mod hunt;
 mod instructions;
-mod limits;
 mod process;
+mod reference;
 mod specs;
 
 use std::path::PathBuf;
@@ -15,15 +15,16 @@ const USAGE: &str = "\
 usage: cargo xtask specs|hunt|bench [--json] [--only WORD] [--list]
        cargo xtask bench [--peer PEER]... [--program PATH] [--seconds N] [--rounds N] [--records N]
        cargo xtask dist [--json] [--program PATH] [--out DIR]
-       cargo xtask instructions|limits
+       cargo xtask instructions|reference
 
   specs           checks the specifications in specs/ with TLC, and runs of the simulator against them
   hunt            switches on each known bug in bugs/, which the simulator or a test must find;
                   RECORD=1 records the runs that find them
-  bench           measures services on this machine, and writes the sections of docs/performance.md
+  bench           measures services on this machine, and writes docs/reference/benchmarks.md
   dist            builds an archive, a Debian package, a wheel and an npm package with a static smrcloud
   instructions    compares the instructions of hot paths with the recorded counts; RECORD=1 records them
-  limits          writes docs/limits.md from the settings in the code
+  reference       writes the pages of docs/reference on descriptions, limits, metrics, errors and HTTP,
+                  and the shared fields of the operator's resource; `limits` is another name for it
 
   --json          writes what was found to the standard output as JSON
   --only WORD     only the cases, bugs, sections or services whose names contain WORD
@@ -77,7 +78,7 @@ fn main() -> ExitCode {
         Some("bench") => bench::run,
         Some("dist") => return dist::Options::read(words).map_or_else(misuse, |options| dist::run(&options)),
         Some("instructions") if words.next().is_none() => return instructions::run(),
-        Some("limits") if words.next().is_none() => return limits::run(),
+        Some("reference" | "limits") if words.next().is_none() => return reference::run(),
         _ => return misuse(),
     };
     let mut wanted = Wanted::default();

@@ -1,5 +1,5 @@
 //! Checks `specs/`. Each translation must belong to its algorithm, TLC must find the expected result of each
-//! case, and runs of the simulator must be behaviours of the specification. `docs/internals/testing.md`
+//! case, and runs of the simulator must be behaviours of the specification. `specs/README.md`
 //! describes the command.
 
 mod cases;

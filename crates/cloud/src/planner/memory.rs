@@ -9,7 +9,7 @@ use crate::inventory::reports::Reports;
 use crate::provider::ProviderError;
 use crate::state::record::Record;
 
-/// A replica under load takes so many times its state; see docs/operations/memory.md.
+/// A replica under load takes so many times its state; see docs/operating/capacity.md.
 const STATE_FACTOR: u64 = 2;
 
 /// Whether a container of a service that runs would get a limit that none has now.

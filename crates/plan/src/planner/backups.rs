@@ -6,7 +6,7 @@ use super::{Facts, Refusal, choice};
 use crate::blueprint::Choice;
 use crate::description::{ArchivePolicy, BackupSchedule, BackupTarget, Backups, Description, KEEP_MAX};
 
-/// A new replica fetches so much under load; see docs/performance.md.
+/// A new replica fetches so much under load; see `cargo bench -p smr-node --bench states -- transfer`.
 const BYTES_PER_MS: u64 = 50_000;
 
 /// With `lose_at_most` and without `[backups]`, an existing schedule keeps its target and a shorter period.

@@ -44,7 +44,7 @@ pub(super) const CORES: [f64; 8] = [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0];
 /// A machine of unknown size has at least so many for each replica.
 pub(super) const CORES_ASSUMED: f64 = 2.0;
 
-/// The rule of docs/operations/memory.md: three times the state, and at least so much more than the state.
+/// The rule of docs/operating/capacity.md: three times the state, and at least so much more than the state.
 const MEMORY_BASE_BYTES: u64 = 400 * MIB;
 
 /// The formulas, with all that they know about one description.

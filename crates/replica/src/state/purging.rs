@@ -1,4 +1,4 @@
-//! Purges, which erase the copies of deleted and overwritten values; see `docs/erasure.md`.
+//! Purges, which erase the copies of deleted and overwritten values; see `docs/operating/erasure.md`.
 //!
 //! ```text
 //!   an order, or a third of `erasure_ms` after a change

@@ -1,5 +1,5 @@
-//! Fuzzes all code that reads untrusted bytes, with changed messages of simulated runs. `docs/security.md`
-//! lists the fuzzer of each entrance. For a longer run:
+//! Fuzzes all code that reads untrusted bytes, with changed messages of simulated runs.
+//! `crates/wire-fuzz/README.md` lists the fuzzer of each entrance. For a longer run:
 //! `SMRCLOUD_FUZZ_TIMES=100 cargo test --release -p smr-sim --test wire -- --nocapture`.
 
 mod applications;

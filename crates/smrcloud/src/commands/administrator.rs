@@ -45,6 +45,7 @@ enum Verb {
     Join {
         /// The service's name.
         service: String,
+        /// The files that `split` has written; `-` is standard input.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
@@ -52,6 +53,7 @@ enum Verb {
 
 #[derive(Serialize)]
 struct Joined {
+    /// The administrator's public key.
     administrator: PublicKey,
 }
 

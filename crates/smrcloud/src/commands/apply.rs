@@ -26,7 +26,8 @@ use crate::services;
 pub(crate) struct Apply {
     /// The description of a service, or its name to resume an interrupted change.
     pub(super) description: PathBuf,
-    /// Show the steps, let a new program try a copy of the state, and change nothing.
+    /// Show the steps, let a new program try a copy of the state, and change nothing. The exit code is 0 also
+    /// if the change would fail.
     #[arg(long)]
     pub(super) dry_run: bool,
     /// Allow a change after which the service survives less, or a new service beside one of its name.
@@ -148,10 +149,15 @@ impl Apply {
 /// The result of a dry run for a new service. It has the fields of a change, too.
 #[derive(Serialize)]
 struct Creation<'a> {
+    /// The service's name.
     name: &'a ServiceName,
+    /// Replicas that may fail at the same time.
     faults: u16,
+    /// It has no step.
     preparation: Preparation,
+    /// Always empty.
     stages: [Stage; 0],
+    /// The plan of the new service.
     creates: &'a Blueprint,
 }
 

@@ -32,9 +32,13 @@ pub(crate) struct Archive {
 
 #[derive(Serialize)]
 struct Overview<'a> {
+    /// The bucket or folder of the archive.
     location: &'a Location,
+    /// The times that can be restored.
     spans: Vec<Restorable>,
+    /// The whole states from which a restore can begin.
     bases: Vec<StoredBase>,
+    /// The result of `--verify`.
     #[serde(skip_serializing_if = "Option::is_none")]
     verified: Option<Verified>,
 }

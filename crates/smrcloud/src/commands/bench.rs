@@ -37,12 +37,17 @@ const SECONDS: Quantity =
 pub(crate) struct Bench {
     /// The service's name, or a file with its descriptor.
     pub(super) service: String,
-    /// A YCSB workload file. The standard workloads, workload_a to workload_f, need no file.
+    /// A YCSB core workload file. The standard workloads, workload_a to workload_f, need no file; workload_c
+    /// only reads.
     #[arg(long, group = "load")]
     workload: Option<PathBuf>,
     /// A file with commands of the application, one a line; `-` is standard input. Each client sends them in
-    /// order, again and again. `{client}` stands for the client's number, `{pass}` for that of the
-    /// repetition.
+    /// order, again and again.
+    ///
+    /// `{client}` stands for the client's number, and `{pass}` for that of the repetition, both from 0. Other
+    /// braces stay as they are. Repeat a line to give it more weight. Empty lines and those that begin with
+    /// `#` are skipped. Those that begin with `!`, `&` or `=` belong to scripts of `try`, and are errors. The
+    /// file has at most 16 MiB, in UTF-8 or UTF-16, and is checked before the first command is sent.
     #[arg(long, value_name = "FILE", group = "load", conflicts_with_all = ["no_load", "seed"])]
     commands: Option<PathBuf>,
     /// Number of clients. Each has a key and a session of its own, and waits for an answer before it sends
@@ -56,7 +61,7 @@ pub(crate) struct Bench {
     /// share one also share a key and a session.
     #[arg(long, value_name = "N", conflicts_with = "key", value_parser = clap::value_parser!(u32).range(1..=2048))]
     connections: Option<u32>,
-    /// Measure for so long, such as 2m, instead of the workload's operationcount or maxexecutiontime. A
+    /// Measure for so long, from 1s to 1d, instead of the workload's operationcount or maxexecutiontime. A
     /// number alone is seconds. With --commands, the default is 10 s.
     #[arg(long, value_name = "TIME", value_parser = duration(SECONDS), allow_hyphen_values = true)]
     seconds: Option<Duration>,

@@ -56,20 +56,22 @@ pub(crate) struct Call {
     #[arg(long, conflicts_with = "words")]
     stdin: bool,
     /// Call with the client key in this file, which `smrcloud key FILE` makes. The application then sees the
-    /// same client in each call. Without a key, each call is a new client.
+    /// same client in each call. Without a key, each call is a new client. Up to 16 calls with one key have a
+    /// session at once, and further ones wait.
     #[arg(long, value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
     /// Write the bytes of the answer to this file; `-` is standard output. An existing file is replaced.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write the proof of the reply to this file, as JSON for `examples/verify_reply.py`. An existing file is
-    /// replaced. For services with `against = "crash"`, see docs/clients.md.
+    /// replaced. A service with `against = "crash"` needs --question, or the setting `certified_replies`.
     #[arg(long, value_name = "FILE")]
     proof: Option<PathBuf>,
     /// Let that proof name the command too. Each service gives such a proof, also for a refusal or a fault.
     #[arg(long, requires = "proof")]
     question: bool,
-    /// Time limit, such as 500ms or 2m, at most 1h. A number alone is seconds.
+    /// Time limit, such as 500ms or 2m, at most 1h. A number alone is seconds. As a rule, the service does
+    /// not execute the command later.
     #[arg(long, value_name = "TIME", default_value = "30s")]
     #[arg(value_parser = duration(TIMEOUT), allow_hyphen_values = true)]
     timeout: Duration,
@@ -81,13 +83,14 @@ const TIMEOUT: Quantity =
 /// The output of the command.
 #[derive(Serialize)]
 struct Answer {
-    /// The answer, if it is text.
+    /// The answer, if it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     reply: Option<String>,
-    /// The answer in hexadecimal digits, if it is not text.
+    /// The answer in hexadecimal digits, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     reply_hex: Option<String>,
-    /// For `get` of the built-in `kv`: whether the key exists.
+    /// For `get` of the built-in `kv`: whether the key exists. It distinguishes a missing key from the value
+    /// `(none)`.
     #[serde(skip_serializing_if = "Option::is_none")]
     found: Option<bool>,
     /// For a `scan` of the built-in `kv` that reached its size limit: the command that continues it.
@@ -96,7 +99,7 @@ struct Answer {
     /// A warning if the service may have read another command than the user meant.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
-    /// The file with the answer, for `--out`.
+    /// For `--out`: the file that has the answer, in place of `reply`.
     #[serde(skip_serializing_if = "Option::is_none")]
     out: Option<PathBuf>,
     /// The size of that file.
@@ -105,8 +108,12 @@ struct Answer {
     /// The proof, for `--proof`.
     #[serde(skip_serializing_if = "Option::is_none")]
     proof: Option<Proof>,
+    /// The position of the answer in the service's history. For a read without a slot, it is the last slot
+    /// that the read has seen.
     slot: Slot,
+    /// The key with which the answer was verified.
     service_key: ServiceKey,
+    /// Always true, because any other answer is an error.
     verified: bool,
 }
 
@@ -127,7 +134,8 @@ impl Call {
         if self.proof.is_some() && !self.question && callee.descriptor.proofs.contains(&ProofKind::Channel) {
             return Err(Trouble::new(format!("{} gives no proofs of its replies", callee.descriptor.name)).help(
                 "with `against = \"crash\"`, the client trusts the replica that answers; `against = \"byzantine\"` gives \
-                 proofs, and so do --question and `certified_replies` (docs/clients.md). Nothing was executed",
+                 proofs, and so do --question and `certified_replies` (docs/coding/calling.md). \
+                 Nothing was executed",
             ));
         }
         let warning = self.joined_words(&callee);

@@ -56,10 +56,15 @@ pub(super) struct Hosting {
 
 #[derive(Serialize)]
 struct Written<'a> {
+    /// The service's name.
     name: &'a str,
+    /// The file that was written.
     out: &'a PathBuf,
+    /// The address of the public gateway.
     url: &'a str,
+    /// The commands that have a method.
     commands: Vec<&'a String>,
+    /// The streams that have a method.
     streams: Vec<&'a String>,
 }
 
@@ -158,7 +163,7 @@ fn exposed(descriptor: &Descriptor, key: &ClientKey) -> Result<Catalog, Trouble>
     catalog.commands.retain(|_, listed| listed.allow.is_some());
     if catalog.commands.is_empty() && catalog.streams.is_empty() {
         return Err(Trouble::new(format!("the program of {name} exposes nothing to the web"))
-            .help("declare a command or stream with `allow`; see docs/web/browser.md"));
+            .help("declare a command or stream with `allow`; see docs/coding/web.md"));
     }
     Ok(catalog)
 }

@@ -3,12 +3,12 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
 use smr_admin::AnyRequest;
 use smr_text::layout::fitted;
 
-use super::{Verb, listed};
+use super::{Verb, help, listed};
 use crate::administration::{Administration, Local, not_offered};
 use crate::arguments::NAME;
 use crate::environment::{self, Unset};
@@ -33,7 +33,8 @@ impl Arguments {
     /// The first of the `words` is the program. A request for help is an error, too.
     pub(crate) fn read(words: &[OsString]) -> Result<Arguments, clap::Error> {
         let mut program = Arguments::command();
-        let matches = program.try_get_matches_from_mut(words)?;
+        let matches =
+            program.try_get_matches_from_mut(words).map_err(|error| with_tip(error, &program, words))?;
         let mut levels = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1));
         let service = levels.find_map(|level| level.try_get_one::<String>("service").ok()?).cloned();
         let (name, own) = matches.subcommand().expect("it is required");
@@ -46,7 +47,7 @@ impl Arguments {
         Ok(Arguments { output, at: matches.get_one("at").cloned(), takes_at, action, service })
     }
 
-    pub(super) fn command() -> Command {
+    pub(crate) fn command() -> Command {
         let json = Arg::new("json").long("json").global(true).action(ArgAction::SetTrue);
         let groups = groups();
         Command::new(NAME)
@@ -97,23 +98,37 @@ impl Arguments {
 }
 
 fn at() -> Arg {
-    Arg::new("at").long("at").global(true).value_name("URL").help("Act at this offer, after `smrcloud login`")
+    let at = Arg::new("at").long("at").global(true).value_name("URL");
+    // It would otherwise stand below the last heading of its command.
+    at.help("Act at this offer, after `smrcloud login`").help_heading(None::<&str>)
 }
 
-fn lists_at(verb: &Command) -> bool {
+pub(crate) fn lists_at(verb: &Command) -> bool {
     verb.get_arguments().any(|arg| arg.get_id() == "at" && !arg.is_hide_set())
 }
 
 /// Each heading of the help, with its commands. `--at` may precede any command, so all have to parse it.
-fn groups() -> Vec<(&'static str, Vec<Command>)> {
+pub(crate) fn groups() -> Vec<(&'static str, Vec<Command>)> {
     let (verbs, listed) = (Verb::augment_subcommands(Command::new(NAME)), listed::all());
     let mut verbs = verbs.get_subcommands().cloned();
     let group = |&(heading, take_at): &(&'static str, &[bool])| {
         let own = take_at.iter().zip(&mut verbs).map(|(takes_at, verb)| verb.arg(at().hide(!takes_at)));
         let listed = listed.iter().filter(|it| it.heading == heading).map(|it| it.command.clone().arg(at()));
-        (heading, own.chain(listed).collect())
+        (heading, own.chain(listed).map(help::completed).collect())
     };
     Verb::GROUPS.iter().map(group).collect()
+}
+
+/// Answers the verb of another tool with the right command, in place of those that are spelled like it.
+fn with_tip(mut error: clap::Error, program: &Command, words: &[OsString]) -> clap::Error {
+    let Some(ContextValue::String(verb)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let mut before = words.iter().skip(1).take_while(|word| **word != **verb);
+    let is_inner = before.any(|word| word != "help" && program.find_subcommand(word).is_some());
+    if let Some(tip) = help::tip(verb).filter(|_| !is_inner) {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 /// Prints the requested help, or the mistake in the `words`.
@@ -227,9 +242,58 @@ mod tests {
         while let Some((line, command)) = commands.pop() {
             commands
                 .extend(command.get_subcommands().map(|verb| (format!("{line} {}", verb.get_name()), verb)));
-            let help = fitted(&refusal(&format!("help {line}")).to_string());
-            assert_eq!(help.lines().find(|line| line.chars().count() > WIDTH), None, "{line}");
+            let short = (!command.is_disable_help_flag_set()).then(|| format!("{line} -h"));
+            for asked in short.into_iter().chain([format!("help {line}")]) {
+                let help = fitted(&refusal(&asked).to_string());
+                assert_eq!(help.lines().find(|line| line.chars().count() > WIDTH), None, "{asked}");
+            }
         }
+    }
+
+    #[test]
+    fn flags_that_can_lose_data_stand_below_their_own_heading_and_examples_come_last() {
+        for (verb, usual, losing) in [
+            ("up", "--detach", "--trust-copies"),
+            ("down", "--keep-backup", "--erase"),
+            ("import", "--at", "--replace"),
+            ("purge", "--json", "--rescued"),
+        ] {
+            for asked in ["-h", "--help"] {
+                let help = refusal(&format!("{verb} {asked}")).to_string();
+                let has = |heading: &str, flag: &str| {
+                    let below = help.split_once(&format!("\n{heading}:\n")).expect(heading).1.lines();
+                    let mut section = below.take_while(|line| line.is_empty() || line.starts_with(' '));
+                    section.any(|line| line.trim_start().starts_with(flag))
+                };
+                assert!(has("Options", usual) && !has("Options", losing), "{help}");
+                assert!(has("Options that can lose data", losing), "{help}");
+                assert!(has("Examples", &format!("smrcloud {verb}")), "{help}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_verb_of_another_tool_is_a_mistake_that_names_the_right_command() {
+        for (line, right) in [
+            ("stop kv", "down NAME"),
+            ("--json stop kv", "down NAME"),
+            ("help stop", "down NAME"),
+            ("start kv --json", "up FILE"),
+            ("restart kv", "up NAME"),
+            ("list", "status"),
+            ("--at u ps", "status"),
+            ("deploy kv.toml", "up FILE"),
+            ("rm kv", "down NAME --erase"),
+            ("scale kv 5", "apply FILE"),
+        ] {
+            let (text, right) = (refusal(line).to_string(), format!("`smrcloud {right}`"));
+            assert!(text.contains(&right) && !text.contains("similar"), "{text}");
+            assert_eq!(text.lines().find(|line| line.chars().count() > WIDTH), None);
+            let trouble = mistake(refusal(line));
+            assert!(trouble.json()["help"].as_str().unwrap().contains(&right), "{trouble}");
+            assert_eq!(trouble.exit_code(), Code::Arguments);
+        }
+        assert!(!refusal("tokens list").to_string().contains("smrcloud status"));
     }
 
     #[test]

@@ -11,10 +11,6 @@ use crate::arguments::NAME;
 use crate::output::{Output, Trouble};
 
 #[derive(Args)]
-#[command(after_help = "To complete in each new shell, add its line to its file:
-  ~/.bashrc                    source <(smrcloud completion bash)
-  ~/.zshrc, after compinit     source <(smrcloud completion zsh)
-  ~/.config/fish/config.fish   smrcloud completion fish | source")]
 pub(crate) struct Completion {
     /// The shell that reads the script.
     #[arg(ignore_case = true)]
@@ -31,7 +27,9 @@ enum Shell {
 
 #[derive(Serialize)]
 struct Script {
+    /// The shell that reads the script.
     shell: Shell,
+    /// The text of the script.
     script: String,
 }
 

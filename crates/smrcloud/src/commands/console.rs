@@ -17,14 +17,16 @@ pub(crate) struct Console {
     /// An address of loopback. Port 0 takes a free one.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7701")]
     listen: SocketAddr,
-    /// Make trial calls with the client key in this file. Without it, they come from a new client.
+    /// Make test calls with the client key in this file. Without it, they come from a new client.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
 struct Serving<'a> {
+    /// The address of the console.
     url: &'a str,
+    /// The token with which a browser logs in.
     token: &'a str,
 }
 

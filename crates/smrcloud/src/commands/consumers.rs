@@ -50,7 +50,9 @@ pub(crate) struct Consumers {
 
 #[derive(Serialize)]
 struct Listed {
+    /// How far each consumer has come.
     consumers: Vec<ConsumerStatus>,
+    /// The next event of each consumer.
     deliveries: Vec<DeliveryStatus>,
 }
 
@@ -135,7 +137,7 @@ impl Consumers {
     ) -> Result<DeliveryStatus, Trouble> {
         self.delivery(client, consumer, verb).await?.ok_or_else(|| {
             Trouble::new("--skip, --retry and --redeliver need a service with the rules of release 0.4.0")
-                .help("docs/operations/change.md says how to upgrade a service")
+                .help("docs/operating/upgrade.md says how to upgrade a service")
         })
     }
 

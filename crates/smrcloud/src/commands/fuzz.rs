@@ -36,7 +36,7 @@ pub(crate) struct Fuzz {
     /// A service description, or after `--` the command that starts the application.
     #[arg(required = true, value_name = "DESCRIPTION | -- COMMAND")]
     program: Vec<OsString>,
-    /// Generate commands for so long, such as 2m. A number alone is seconds. The default is 30 s, unless
+    /// Generate commands for so long, from 1s to 1d. A number alone is seconds. The default is 30 s, unless
     /// --commands is given.
     #[arg(long, value_name = "TIME", value_parser = duration(SECONDS), allow_hyphen_values = true)]
     seconds: Option<Duration>,
@@ -55,6 +55,7 @@ pub(crate) struct Fuzz {
     #[command(flatten)]
     rules: RuleFlags,
     /// Generate nothing, but list the replies to recent commands of this service that the program changes.
+    /// The exit code is 1 if a reply changes or the program fails, and 3 if no comparison was possible.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["seconds", "commands", "seed", "script", "out"])]
     #[arg(conflicts_with_all = ["deterministic", "strict"])]
     against: Option<String>,

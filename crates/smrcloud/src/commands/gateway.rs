@@ -66,13 +66,14 @@ pub(crate) struct Gateway {
     /// key that its service has for that.
     #[arg(long, value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
-    /// Keep an idempotency key for this long after its call has ended, at most 7d. A number alone is seconds.
-    /// Without it, the gateway keeps a key for 5m, and the service for its setting `idempotency_ms`.
+    /// Keep an idempotency key for this long after its call has ended, from 1s to 7d. A number alone is
+    /// seconds. Without it, the gateway keeps a key for 5m, and the service for its setting `idempotency_ms`.
     #[arg(long, value_name = "TIME")]
     #[arg(value_parser = duration(KEYS_FOR), allow_hyphen_values = true)]
     keys_for: Option<Duration>,
-    /// Memory of the gateway for idempotency keys and their replies, such as 1G. A number alone is MiB.
-    /// When it is full, the oldest keys that the service also has are dropped, or else new keys are refused.
+    /// Memory of the gateway for idempotency keys and their replies, from 1MiB to 64GiB. A number alone is
+    /// MiB. When it is full, the oldest keys that the service also has are dropped, or else new keys are
+    /// refused.
     #[arg(long = "keys-mib", value_name = "SIZE", default_value = "512MiB")]
     #[arg(value_parser = size(KEYS_ROOM), allow_hyphen_values = true)]
     keys_bytes: usize,
@@ -95,8 +96,11 @@ const KEYS_ROOM: Quantity =
 /// The output of the command.
 #[derive(Serialize)]
 struct Ready {
+    /// The service's name.
     name: String,
+    /// The address at which the gateway listens.
     listen: SocketAddr,
+    /// The public key with which it calls the service.
     client: ClientId,
 }
 

@@ -38,21 +38,31 @@ pub(crate) struct Image {
 
 #[derive(Serialize)]
 struct Made {
+    /// The name of the image.
     name: String,
     /// How the engine identifies the image.
     id: Option<String>,
+    /// The address of the engine that has the image.
     engine: Option<String>,
+    /// The file of `--output`.
     output: Option<PathBuf>,
+    /// The program that the containers run.
     program: PathBuf,
+    /// The SHA-256 of that program.
     sha256: String,
+    /// The processor for which it is built.
     architecture: &'static str,
+    /// The size of all files.
     bytes: u64,
+    /// The contents of the image.
     files: Vec<Content>,
 }
 
 #[derive(Serialize)]
 struct Content {
+    /// The path in the image.
     path: PathBuf,
+    /// The size of the file.
     bytes: u64,
 }
 

@@ -35,7 +35,9 @@ pub(crate) struct Init {
 
 #[derive(Serialize)]
 struct Written {
+    /// The new description.
     file: PathBuf,
+    /// The service's name.
     name: ServiceName,
 }
 

@@ -1,4 +1,4 @@
-//! `smrcloud inspect`: shows the containers, entries, timers and waiting commands of a certified state.
+//! `smrcloud inspect`: shows the collections, entries, timers and waiting commands of a certified state.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -14,7 +14,11 @@ use crate::administration::{Administration, Anywhere, show};
 use crate::output::{Output, Trouble};
 use crate::{input, services};
 
+/// The request of an offer has released the name `container`, and its comment is part of that API.
+const COLLECTION: &str = "List the entries of this collection, sorted by the bytes of their keys";
+
 #[derive(Args)]
+#[command(mut_arg("container", |arg| arg.value_name("COLLECTION").help(COLLECTION)))]
 pub(crate) struct Inspect {
     /// The service's name, or the file of a backup; `-` is standard input.
     service: String,

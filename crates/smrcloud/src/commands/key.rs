@@ -19,8 +19,11 @@ pub(crate) struct Key {
 
 #[derive(Serialize)]
 struct Shown {
+    /// The key that `[access]` of a description lists.
     public_key: PublicKey,
+    /// The file with the secret key.
     file: PathBuf,
+    /// Whether this command has made the key.
     is_new: bool,
 }
 

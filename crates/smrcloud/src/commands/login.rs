@@ -42,9 +42,11 @@ pub(super) struct Servers {
 
 #[derive(Serialize)]
 struct LoggedIn {
+    /// The first server of the offer.
     url: String,
     #[serde(flatten)]
     identity: Identity,
+    /// The public key of this machine's client, which new services let in.
     client_key: PublicKey,
 }
 

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 use smr_admin::logs::{Filter, LogSource};
 use smr_cloud::logs::Line;
 use smr_text::replicas::listed;
@@ -31,6 +32,19 @@ pub(crate) struct Logs {
     /// Print only the lines of this source.
     #[arg(long, value_enum, value_name = "SOURCE")]
     only: Option<LogSource>,
+}
+
+#[derive(Serialize)]
+struct LogLine<'a> {
+    /// The time of the line, by RFC 3339.
+    timestamp: &'a str,
+    /// The line, as the replica or the application wrote it.
+    line: &'a str,
+    /// If the replica logs JSON: the fields of its entry, such as `level`, `target` and `fields`.
+    #[serde(flatten)]
+    entry: Map<String, Value>,
+    /// The number of the replica.
+    replica: ReplicaId,
 }
 
 impl Anywhere for Logs {
@@ -61,9 +75,7 @@ fn show(output: Output, lines: &[Line], only: Option<LogSource>) -> Result<Contr
         return Ok(ControlFlow::Continue(()));
     }
     let text = |line: &Line| match (output.json, only) {
-        (true, Some(LogSource::Application)) => {
-            json!({ "timestamp": line.time, "line": line.text, "replica": line.replica.0 }).to_string()
-        }
+        (true, Some(LogSource::Application)) => with_entry(line, Map::new()).to_string(),
         (false, Some(LogSource::Application)) => format!("{}  {}", line.time, line.text),
         (true, _) => document(line).to_string(),
         (false, _) => format!("{}  {}", line.replica, line.text),
@@ -73,12 +85,12 @@ fn show(output: Output, lines: &[Line], only: Option<LogSource>) -> Result<Contr
 
 /// The line with its time. If a replica logs JSON, the document also has the fields of the entry.
 fn document(line: &Line) -> Value {
-    let mut document = json!({ "timestamp": line.time, "line": line.text });
-    if let Ok(Value::Object(entry)) = serde_json::from_str(&line.text) {
-        entry.into_iter().for_each(|(name, value)| document[name] = value);
-    }
-    document["replica"] = line.replica.0.into();
-    document
+    with_entry(line, serde_json::from_str(&line.text).unwrap_or_default())
+}
+
+fn with_entry(line: &Line, entry: Map<String, Value>) -> Value {
+    // In a `Value`, a later field replaces an earlier one of its name.
+    json!(LogLine { timestamp: &line.time, line: &line.text, entry, replica: line.replica })
 }
 
 #[cfg(test)]

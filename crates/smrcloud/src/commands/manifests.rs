@@ -25,6 +25,7 @@ pub(crate) struct Manifests {
 
 #[derive(Serialize)]
 struct Printed {
+    /// The objects, for `kubectl apply`.
     yaml: String,
 }
 

@@ -36,6 +36,7 @@ pub(crate) struct Plan {
 struct Shown {
     #[serde(flatten)]
     blueprint: Blueprint,
+    /// What the service will deliver. `None` for more places than the planner searches.
     prediction: Option<Prediction>,
 }
 

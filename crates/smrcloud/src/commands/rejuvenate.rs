@@ -14,8 +14,8 @@ use crate::output::{Output, Trouble};
 pub(crate) struct Rejuvenate {
     /// The service's name.
     service: String,
-    /// Have the supervisor replace one replica each time that this has passed, such as 30m, 12h or 7d.
-    /// `never` ends that.
+    /// Have the supervisor replace one replica each time that this has passed, from 1m to 365d. The unit is
+    /// required. `never` ends that.
     #[arg(long, value_name = "TIME", value_parser = interval, allow_hyphen_values = true)]
     every: Option<Interval>,
 }

@@ -32,8 +32,8 @@ pub(crate) struct Restore {
     /// The file that `smrcloud backup` wrote, or a pipe with it; `-` is standard input. Or an archive:
     /// s3://BUCKET/PREFIX, its folder, or the name of its service.
     pub(super) file: PathBuf,
-    /// Return to this point of an archive instead of its end: 2027-03-01T14:30:05.250Z, "2027-03-01 15:30" in
-    /// the zone of this machine, "10 min ago", or a slot.
+    /// Return to this point of an archive instead of its end: 2026-12-01T14:30:05.250Z, "2026-12-01 15:30" in
+    /// the zone of this machine, "10 min ago", or a slot. The restored service lacks all later commands.
     #[arg(long, value_name = "TIME|SLOT", value_parser = point)]
     pub(super) until: Option<Until>,
     /// Restore onto the places of this description, instead of this machine. With --at, its wishes and its

@@ -111,7 +111,9 @@ pub(crate) struct Serve {
 
 #[derive(Serialize)]
 struct Serving<'a> {
+    /// The address of the API.
     url: &'a str,
+    /// The provider's token, at the first start and with `--new-token`.
     token: Option<&'a str>,
 }
 

@@ -26,7 +26,7 @@ enum Verb {
     /// Have systemd start the service with this machine, and keep it running.
     ///
     /// For root, the service starts with the machine. For other users, it starts when they log in, or with
-    /// the machine after `loginctl enable-linger`.
+    /// the machine after `loginctl enable-linger`. The exit code is 1 if systemd did not enable the unit.
     Install {
         /// The service's name.
         service: String,
@@ -44,8 +44,11 @@ enum Verb {
 /// A systemd unit.
 #[derive(Serialize)]
 struct Unit {
+    /// The name of the unit.
     name: String,
+    /// Its file.
     file: PathBuf,
+    /// The contents of that file.
     text: String,
     /// Whether systemd knows that the unit starts with the machine.
     enabled: bool,

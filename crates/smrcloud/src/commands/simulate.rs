@@ -127,6 +127,7 @@ impl Simulate {
 
 #[derive(Serialize)]
 struct Report {
+    /// The number of seeds that were run.
     seeds: u64,
     #[serde(flatten)]
     totals: Totals,

@@ -71,10 +71,13 @@ fn codes(verdict: Verdict) -> (u8, u8) {
 
 #[derive(Serialize)]
 struct Entry {
+    /// The service's name.
     name: String,
     /// `None` if the stored files of the service are unusable.
     verdict: Option<Verdict>,
+    /// The state in a sentence.
     summary: String,
+    /// The addresses of its replicas.
     endpoints: Vec<String>,
 }
 

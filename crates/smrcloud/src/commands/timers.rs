@@ -32,7 +32,7 @@ pub(crate) struct Timers {
     /// Only timers that wait for room, or for a paused verb.
     #[arg(long)]
     waiting: bool,
-    /// Allow an action without any condition.
+    /// Allow an action without any condition. With `cancel`, that removes every timer.
     #[arg(long)]
     all: bool,
     /// List at most so many timers. An action applies to the others too.

@@ -44,7 +44,7 @@ pub(crate) struct Try {
     /// a lost update or a deadlock.
     #[arg(long)]
     interleave: bool,
-    /// The setting `command_bytes_max` of the service, if it is not the default.
+    /// The setting `command_bytes_max` of the service, if it is not the default. At most 512KiB.
     #[arg(long, value_name = "SIZE", value_parser = size(COMMAND_BYTES), allow_hyphen_values = true)]
     command_bytes_max: Option<usize>,
     /// Connect the application by TCP instead of a Unix socket.
@@ -173,11 +173,15 @@ struct Case {
 
 #[derive(Serialize, Default)]
 struct Verdict {
+    /// The number of actions that printed what the script expects.
     passed: usize,
+    /// The other actions.
     failed: Vec<Failed>,
+    /// Lost updates and deadlocks.
     anomalies: Vec<Located<Anomaly>>,
+    /// The checks for those that had no result.
     undecided: Vec<Located<Undecided>>,
-    /// Of scripts that the fuzzer wrote.
+    /// The mistakes in scripts that the fuzzer wrote.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     findings: Vec<smr_app_fuzz::Finding>,
 }
@@ -185,6 +189,7 @@ struct Verdict {
 /// A finding, with the file and line of its command.
 #[derive(Serialize)]
 struct Located<T> {
+    /// The file and the line of the command.
     at: String,
     #[serde(flatten)]
     finding: T,
@@ -192,13 +197,17 @@ struct Located<T> {
 
 #[derive(Serialize)]
 struct Undecided {
+    /// Why the check had no result.
     message: String,
 }
 
 #[derive(Serialize)]
 struct Failed {
+    /// The file and the line of the action.
     at: String,
+    /// The lines that the script expects.
     expected: Vec<String>,
+    /// The lines that the action printed.
     printed: Vec<String>,
 }
 

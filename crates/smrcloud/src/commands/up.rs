@@ -66,7 +66,8 @@ pub(crate) struct Up {
     pub(super) reverse_migrations: bool,
     #[command(flatten)]
     pub(super) consent: ConsentFlags,
-    /// Let the described program try a copy of the state, and change nothing.
+    /// Let the described program try a copy of the state, and change nothing. The exit code is 1 if the
+    /// program would be refused.
     #[arg(long, conflicts_with = "replace_program")]
     pub(super) dry_run: bool,
     /// Continue though replicas execute the log otherwise than before their restart. Answers that clients
@@ -355,8 +356,10 @@ fn outcome(deployed: &Deployed) -> Result<ExitCode, Trouble> {
 struct Ready<'a> {
     #[serde(flatten)]
     deployed: &'a Deployed,
-    /// Whether a client has received an answer, and verified it with the service key.
+    /// Whether the test of a new client got an answer, and verified it with the service key. With `against =
+    /// "crash"`, the key certifies the replica that answers, and not the answer.
     verified: bool,
+    /// For a restore from an archive: the point that it has reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     restored: Option<Reached>,
 }
@@ -365,10 +368,11 @@ struct Ready<'a> {
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 enum Change<'a> {
+    /// The service is ready.
     Ready(&'a Ready<'a>),
     /// This command stopped the service.
     Ended(&'a Removed),
-    /// This command ends, and the replicas under agents continue.
+    /// This command ends at SIGTERM, and the replicas under agents continue.
     Departed(&'a Departure),
 }
 

@@ -46,7 +46,7 @@ enum Verb {
         key: PublicKey,
         /// The file to write; `-` is standard output. An earlier file of this kind is replaced.
         file: PathBuf,
-        /// How long the supervisor may act, such as 12h or 90d. A number alone is days. It needs another file
+        /// How long the supervisor may act, from 1h to 65535d. A number alone is days. It needs another file
         /// then.
         #[arg(long = "days", value_name = "TIME", default_value = "365")]
         #[arg(value_parser = |text: &str| GRANT.read(text), allow_hyphen_values = true)]
@@ -61,13 +61,17 @@ enum Verb {
 
 #[derive(Serialize)]
 struct Key {
+    /// The key of this machine's supervisor, for `zone grant`.
     public_key: PublicKey,
 }
 
 #[derive(Serialize)]
 struct Granted {
+    /// The file that was written.
     file: PathBuf,
+    /// The replicas of the zone.
     replicas: Vec<ReplicaId>,
+    /// The end of the grant.
     until: Timestamp,
 }
 

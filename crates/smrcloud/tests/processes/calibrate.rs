@@ -78,7 +78,7 @@ fn a_plan_has_the_cost_that_up_has_measured() {
     assert!(String::from_utf8_lossy(&refused.stderr).contains("the setup command"), "{refused:?}");
 }
 
-/// Prints the rows of the table of predictions in `docs/performance.md`.
+/// Prints the predicted and the measured rates.
 #[test]
 #[ignore = "measures for a minute on a quiet machine; .ci/full runs it"]
 fn extended_predicted_throughput_is_near_a_bench_that_follows_the_calibration() {

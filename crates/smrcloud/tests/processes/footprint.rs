@@ -1,4 +1,4 @@
-//! Measures the memory of replicas against the rule in `docs/operations/memory.md`.
+//! Measures the memory of replicas against the rule in `docs/operating/capacity.md`.
 //!
 //! `SMRCLOUD_STATE_MB` and `SMRCLOUD_VALUE_BYTES` choose another state.
 

@@ -1,6 +1,6 @@
 //! Probes, Prometheus with the alerts of `docs/monitoring`, and readers of logs see a service.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -107,7 +107,7 @@ async fn prometheus_finds_all_endpoints_and_raises_an_alert_for_a_killed_replica
     let supervisor = &targets(&deployed)[3];
     assert_eq!(supervisor.0, "supervisor");
     until("it serves", || get(&supervisor.1, "/readyz").is_some_and(|(status, _)| status == 200)).await;
-    every_named_metric_is_exported(&deployed);
+    metrics_are_those_of_the_manual(&deployed);
     deployed.describe_also("[backups]\nevery = \"1 h\"\nkeep = 1\nfolder = \"backups\"\n");
     assert!(deployed.run(&["apply", &deployed.description()]).status.success());
     let prometheus = Prometheus::start(&deployed);
@@ -180,7 +180,7 @@ fn archive_instead(deployed: &Deployed) {
 
 /// The configuration of the manual, with its variables still in it.
 fn documented_configuration() -> String {
-    let page = fs::read_to_string(documents().join("../operations/monitor.md")).expect("a file");
+    let page = fs::read_to_string(documents().join("../operating/monitor.md")).expect("a file");
     let (_, rest) = page.split_once("cat > prometheus.yml <<END\n").expect("the manual writes the file");
     rest.split_once("END\n").expect("the end of the file").0.to_owned()
 }
@@ -202,11 +202,19 @@ fn escaped(query: &str) -> String {
     query.bytes().map(|byte| format!("%{byte:02X}")).collect()
 }
 
-fn every_named_metric_is_exported(deployed: &Deployed) {
+fn metrics_are_those_of_the_manual(deployed: &Deployed) {
     let page = |(_, address): (String, String)| get(&address, "/metrics").expect("metrics").1;
     let pages: String = targets(deployed).into_iter().map(page).collect();
     let kinds = pages.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let exported: BTreeSet<&str> = kinds.filter_map(|kind| kind.split(' ').next()).collect();
+    let kinds: BTreeMap<&str, &str> = kinds.filter_map(|kind| kind.split_once(' ')).collect();
+    let reference = fs::read_to_string(documents().join("../reference/metrics.md")).expect("a file");
+    for (name, kind) in &kinds {
+        assert!(
+            reference.contains(&format!("| `{name}` | {kind} |")),
+            "the reference lacks the {kind} {name}"
+        );
+    }
+    let exported: BTreeSet<&str> = kinds.into_keys().collect();
     for file in ["dashboard.json", "alerts.yml"] {
         let text = fs::read_to_string(documents().join(file)).expect("a file");
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');

@@ -1,10 +1,10 @@
-//! Writes a table between its marks in `docs/performance.md`, and its plot into `docs/performance/`.
+//! Writes a table between its marks in `docs/reference/benchmarks.md`, and its plot into `docs/performance/`.
 
 use super::table::Table;
 use crate::process::{Trouble, read, write};
 use crate::root;
 
-const PAGE: &str = "docs/performance.md";
+const PAGE: &str = "docs/reference/benchmarks.md";
 
 pub(super) fn update(table: &Table, machine: &str) -> Result<(), Trouble> {
     let Some(section) = table.section else { return Ok(()) };
@@ -12,7 +12,7 @@ pub(super) fn update(table: &Table, machine: &str) -> Result<(), Trouble> {
     if let Some(plot) = &table.plot {
         let file = format!("performance/{section}.svg");
         write(&root().join("docs").join(&file), &plot.to_string())?;
-        text += &format!("\n![{}]({file})\n", plot.title);
+        text += &format!("\n![{}](../{file})\n", plot.title);
     }
     let path = root().join(PAGE);
     write(&path, &with_section(&read(&path)?, section, &text)?)

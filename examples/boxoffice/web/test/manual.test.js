@@ -1,4 +1,4 @@
-// The files of docs/web/browser.md, under `smrcloud dev`.
+// The files of docs/coding/web.md, under `smrcloud dev`.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { Scene } from "./scene.js";
 import { Theatre } from "./theatre.js";
 
-const MANUAL = readFileSync(new URL("../../../../docs/web/browser.md", import.meta.url), "utf8");
+const MANUAL = readFileSync(new URL("../../../../docs/coding/web.md", import.meta.url), "utf8");
 const codeIn = (language) => MANUAL.split(`\`\`\`${language}\n`)[1].split("```")[0];
 
 test("the page of the manual signs in without a provider, and posts", async (t) => {

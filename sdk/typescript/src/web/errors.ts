@@ -1,4 +1,4 @@
-/** docs/web/browser.md describes each code. */
+/** docs/coding/web.md describes each code. */
 export type ErrorCode =
   | "unknown"
   | "unproven"

@@ -1,5 +1,5 @@
 // The module `smrcloud/web`. It calls a service through a public gateway, and does not trust that gateway.
-// `smrcloud client NAME --typescript` adds the types of a program; see docs/web/browser.md.
+// `smrcloud client NAME --typescript` adds the types of a program; see docs/coding/web.md.
 
 export { Refusal } from "../errors.js";
 export { ExactNumber } from "../number.js";

@@ -12,6 +12,7 @@ use crate::commands::measure::WRITE;
 
 #[derive(Serialize)]
 pub(super) struct Report {
+    /// The file that stores the measurements.
     pub(super) file: String,
     #[serde(flatten)]
     pub(super) calibration: Calibration,

@@ -16,27 +16,21 @@ use crate::output::{Log, Output, Trouble, Unwritten};
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(super) enum Event<'a> {
-    Building {
-        command: &'a [String],
-    },
-    BuildOutput {
-        line: &'a str,
-    },
+    /// The build command of the description starts.
+    Building { command: &'a [String] },
+    /// The build has printed a line.
+    BuildOutput { line: &'a str },
     /// The service and its gateway answer.
-    Ready {
-        name: &'a ServiceName,
-        listen: SocketAddr,
-        took_ms: u64,
-    },
+    Ready { name: &'a ServiceName, listen: SocketAddr, took_ms: u64 },
     /// The public gateway and the provider answer.
     Web(&'a DevUrls),
-    Released {
-        took_ms: u64,
-    },
+    /// A saved change runs.
+    Released { took_ms: u64 },
     /// After a refusal, the files are those of the running version again.
     Unchanged,
+    /// The build or the release has failed.
     Refused {
-        /// As the error of any command.
+        /// The fields of an error, as any command reports it.
         #[serde(flatten)]
         error: Value,
         #[serde(skip)]
@@ -44,21 +38,14 @@ pub(super) enum Event<'a> {
         /// Whether an earlier version answers.
         runs: bool,
     },
-    /// Such as of code that is no part of the release.
-    Warning {
-        text: &'a str,
-    },
+    /// A warning, such as of code that is no part of the release.
+    Warning { text: &'a str },
     /// A line that the application has printed, or of a traceback.
-    Output {
-        line: &'a str,
-    },
+    Output { line: &'a str },
     /// The supervisor has restarted the replica, or has failed to.
-    Repair {
-        text: &'a str,
-    },
-    Ended {
-        name: &'a ServiceName,
-    },
+    Repair { text: &'a str },
+    /// The service is stopped.
+    Ended { name: &'a ServiceName },
 }
 
 impl Event<'_> {

@@ -47,9 +47,11 @@ pub(super) struct DevWeb {
 /// Where a page finds the service of `dev`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct DevUrls {
+    /// The URL of the public gateway.
     pub(crate) url: String,
-    /// The URL of the provider.
+    /// The URL of the OpenID provider of `dev`.
     pub(crate) issuer: String,
+    /// The id under which a page signs in there.
     pub(crate) client_id: String,
 }
 

@@ -32,7 +32,7 @@ pub(super) struct Upgrade {
 
 #[derive(Serialize)]
 struct Done {
-    /// With its customer.
+    /// The service, as `CUSTOMER/SERVICE`.
     service: String,
     #[serde(flatten)]
     upgraded: Upgraded,

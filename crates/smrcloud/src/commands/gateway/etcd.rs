@@ -20,8 +20,8 @@ pub(super) struct Upkeep {
     /// With --etcd: stay out of the member list of other gateways, and list none of them.
     #[arg(long, conflicts_with = "advertise_client_urls")]
     unlisted: bool,
-    /// With --etcd: compact all history but this much, such as 30m. A number alone is hours, or revisions in
-    /// that mode. With 0, only callers compact.
+    /// With --etcd: compact all history but this much, from 1s to 365d. A number alone is hours, or revisions
+    /// in that mode. With 0, only callers compact.
     #[arg(long, value_name = "AMOUNT", allow_hyphen_values = true)]
     auto_compaction_retention: Option<String>,
     /// Whether that retention is a time, which is the default, or a number of revisions.

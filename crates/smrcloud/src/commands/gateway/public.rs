@@ -55,9 +55,13 @@ impl Access {
 /// The output of the command.
 #[derive(Serialize)]
 struct Ready {
+    /// The service's name.
     name: String,
+    /// The address at which the gateway listens.
     listen: SocketAddr,
+    /// The public key with which it calls the service.
     client: ClientId,
+    /// The URL for browsers.
     url: String,
 }
 

@@ -23,13 +23,19 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
 pub(super) struct Summary {
+    /// The table of `--table`.
     #[serde(skip_serializing_if = "Option::is_none")]
     table: Option<String>,
+    /// The verb of `--via`.
     #[serde(skip_serializing_if = "Option::is_none")]
     via: Option<String>,
+    /// The number of rows in the file.
     rows: u64,
+    /// The number of rows that the service has taken.
     position: u64,
+    /// The number of rows that it has refused.
     refused: u64,
+    /// The time of the last progress.
     changed: Timestamp,
     /// Whether an earlier run has completed and reported the import.
     repeated: bool,

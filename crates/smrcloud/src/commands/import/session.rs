@@ -237,6 +237,6 @@ fn refused(why: &Refusal) -> Trouble {
         }
         Refusal::NotGranted => "compare the clock of the administrator's machine with those of the replicas",
         Refusal::NoRoom(_) => REPEAT,
-        _ => "see docs/operations/import.md",
+        _ => "see docs/operating/import-export.md",
     })
 }

@@ -21,7 +21,9 @@ use crate::output::Trouble;
 pub(super) struct Project {
     /// The description.
     file: PathBuf,
+    /// The service's name.
     name: ServiceName,
+    /// The language of the project.
     language: Language,
     /// The new files and folders, below the directory of the project.
     written: Vec<String>,

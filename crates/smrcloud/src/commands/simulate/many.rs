@@ -79,7 +79,9 @@ impl Tally {
 /// A failed run, and the command that repeats it.
 #[derive(Serialize)]
 pub(super) struct Found {
+    /// What has failed.
     pub(super) failure: String,
+    /// The command that repeats the run.
     pub(super) replay: String,
 }
 
@@ -91,17 +93,27 @@ pub(super) struct Totals {
     /// The highest number of a run.
     #[serde(skip)]
     pub(super) last: Option<u64>,
+    /// The runs that have failed.
     pub(super) failures: Vec<Found>,
+    /// The simulated time of all runs.
     pub(super) simulated_seconds: f64,
+    /// The real time that they took.
     pub(super) wall_seconds: f64,
+    /// The steps of the simulator.
     steps: u64,
+    /// The slots of all runs.
     slots: u64,
+    /// The commands of all runs.
     commands: u64,
+    /// The highest view of a run.
     highest_view: u64,
+    /// The messages that the network has lost.
     messages_lost: u64,
+    /// The messages that replicas have refused.
     messages_refused: u64,
     /// Simulated time in which half of the commands were answered. Accurate to an eighth, like the next one.
     answered_ms_p50: Option<f64>,
+    /// The same for 99 % of the commands.
     answered_ms_p99: Option<f64>,
 }
 

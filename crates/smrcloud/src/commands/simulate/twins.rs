@@ -29,14 +29,19 @@ pub(super) struct Arguments {
 
 #[derive(Serialize)]
 struct Report {
+    /// The views with a partition of their own.
     rounds: usize,
+    /// The number of scenarios that were run.
     scenarios: u64,
-    /// Scenarios that differ in more than names. [`Report::scenarios`] of them have been run.
+    /// The number of scenarios that differ in more than names.
     canonical: u64,
+    /// The share of those that was run, from 0 to 1.
     share: f64,
+    /// The number of all scenarios.
     numbers: u64,
     /// Number of the scenario at which the next run should start.
     next: u64,
+    /// The speed of this run.
     scenarios_per_hour: f64,
     #[serde(flatten)]
     totals: Totals,

@@ -27,25 +27,34 @@ pub(super) struct Session {
 /// The result of an action.
 #[derive(Serialize, Default)]
 pub(super) struct Report {
-    /// Of the commands that ran in the same slot.
+    /// The replies of the other commands that ran in the same slot.
     beside: Vec<Reply>,
     #[serde(flatten)]
     reply: Reply,
     /// The id of the caller that the action has selected.
     #[serde(skip_serializing_if = "Option::is_none")]
     caller: Option<ClientId>,
+    /// The replies of waiting commands that have ended.
     woken: Vec<Reply>,
+    /// The events that were appended to streams.
     events: Vec<Event>,
+    /// The timers that were parked.
     pub(super) parked: Vec<ListedTimer>,
+    /// What differs between the two processes.
     pub(super) differences: Vec<String>,
+    /// Lost updates and deadlocks.
     pub(super) anomalies: Vec<Anomaly>,
+    /// The checks for those that had no result.
     pub(super) undecided: Vec<String>,
 }
 
 #[derive(Serialize, Default)]
 struct Reply {
+    /// The answer of the command.
     reply: Option<String>,
+    /// The fault with which it ended instead.
     fault: Option<String>,
+    /// Whether it still waits.
     waits: bool,
 }
 

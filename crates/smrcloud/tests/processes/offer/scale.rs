@@ -10,7 +10,7 @@ use crate::processes::until;
 /// The period over which the processor time of the server is measured.
 const PERIOD: Duration = Duration::from_secs(20);
 
-/// Prints its figures, which docs/offer/serve.md has.
+/// Prints its figures.
 #[tokio::test]
 #[ignore = "needs root, bubblewrap and 10 GB of disk; .ci/full runs it"]
 async fn extended_fifty_idle_services_fit_on_one_machine() {

@@ -1,4 +1,4 @@
-//! Measurements of real services over delayed links. `docs/performance.md` has their results.
+//! Measurements of real services over delayed links.
 
 mod continents;
 

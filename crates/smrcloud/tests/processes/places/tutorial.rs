@@ -1,13 +1,18 @@
-//! Follows `docs/tutorial.md`: writes its files, types its commands, and compares their output.
+//! Follows `docs/start/tutorial.md` and `docs/start/tutorial-typescript.md`: writes their files, types their
+//! commands, and compares the output.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Output};
 
 use super::{Site, Ssh, keygen, text};
 use crate::hosts::Network;
 use crate::processes::installed::packages;
-use crate::processes::project::repository;
+use crate::processes::project::{Project, repository};
+
+const PYTHON: &str = "docs/start/tutorial.md";
+
+const TYPESCRIPT: &str = "docs/start/tutorial-typescript.md";
 
 /// Stands before the output of each command.
 const MARK: &str = "@@ ";
@@ -29,8 +34,8 @@ enum Step {
 }
 
 /// The sentence before a block of code ends with the name of its file.
-fn steps() -> Vec<Step> {
-    let page = fs::read_to_string(repository().join("docs/tutorial.md")).expect("the page");
+fn steps(page: &str) -> Vec<Step> {
+    let page = fs::read_to_string(repository().join(page)).expect("the page");
     let (parts, mut steps): (Vec<&str>, _) = (page.split("```").collect(), Vec::new());
     for pair in parts.chunks_exact(2) {
         let (kind, text) = pair[1].split_once('\n').expect("a block");
@@ -38,7 +43,7 @@ fn steps() -> Vec<Step> {
             pair[0].trim_end().strip_suffix("`:").and_then(|rest| rest.rsplit('`').next()).expect("a file")
         };
         match kind {
-            "python" => steps.push(Step::Write { file: file().to_owned(), text: text.to_owned() }),
+            "python" | "ts" => steps.push(Step::Write { file: file().to_owned(), text: text.to_owned() }),
             "toml" => steps.push(Step::Append { file: file().to_owned(), text: text.to_owned() }),
             "console" => steps.extend(format!("\n{text}").split("\n$ ").skip(1).map(|lines| {
                 let mut lines = lines.lines().map(str::to_owned);
@@ -67,7 +72,7 @@ fn script(steps: &[Step]) -> String {
 #[test]
 fn the_tutorial_has_the_files_of_the_example() {
     let mut files = BTreeSet::new();
-    for step in steps() {
+    for step in steps(PYTHON) {
         let Step::Write { file, text } = step else { continue };
         let folder = if files.insert(file.clone()) { "" } else { "version-2" };
         let example = repository().join("examples/boxoffice").join(folder).join(file);
@@ -92,7 +97,7 @@ fn extended_the_commands_of_the_tutorial_print_what_it_shows() {
     let mut servers = hosts.each_ref().map(|host| Ssh::start(host, &key));
     let config =
         format!("IdentityFile {}\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n", key.display());
-    let (site, steps) = (Site::new(&network, &config), steps());
+    let (site, steps) = (Site::new(&network, &config), steps(PYTHON));
     let script = format!("cd '{}'\n{}", folder.path().display(), script(&steps));
     let mut reader = site.user.command("timeout");
     reader
@@ -104,7 +109,22 @@ fn extended_the_commands_of_the_tutorial_print_what_it_shows() {
     let output = reader.env("no_proxy", "*").output().expect("a shell");
     drop(site);
     servers.iter_mut().zip(&hosts).for_each(|(server, host)| server.end(host));
+    compare(&steps, &output);
+}
 
+#[test]
+#[ignore = "builds and installs packages; .ci/full runs it"]
+fn extended_the_commands_of_the_tutorial_in_typescript_print_what_it_shows() {
+    let (project, steps) = (Project::new(), steps(TYPESCRIPT));
+    project.run(&format!("cp '{}'/*.tgz .", packages().display()));
+    let output = project.output(&script(&steps));
+    // A script that has failed leaves its service running.
+    project.output("smrcloud down boxoffice --erase");
+    compare(&steps, &output);
+}
+
+/// Checks the `output` of the script of these steps.
+fn compare(steps: &[Step], output: &Output) {
     let printed = text(&output.stdout);
     println!("{printed}");
     assert!(output.status.success(), "the last command has failed");
