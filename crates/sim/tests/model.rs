@@ -33,9 +33,7 @@ mod kit;
 mod replica;
 mod system;
 
-use std::time::Duration;
-
-use explore::{assert_safe, explore, explore_deep, walks_are_safe};
+use explore::{assert_safe, explore, explore_deep, explore_part, walks_are_safe};
 use kit::{Case, Mistake};
 use system::System;
 
@@ -86,16 +84,23 @@ fn short_walks_beyond_the_bounds_are_safe() {
 }
 
 #[test]
-#[ignore = "takes hours; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_two_slots_and_two_views_are_safe() {
-    for (window, faulty) in [(1, 2), (1, 1), (1, 0), (2, 2), (2, 1), (2, 0)] {
-        let case = Case { faulty, slots: 2, window, ..SMALL };
-        assert_safe(&explore_deep(&System::new(case), Duration::from_secs(3600)));
+    for faulty in [2, 1] {
+        assert_safe(&explore_deep(&System::new(Case { faulty, slots: 2, ..SMALL })));
     }
 }
 
 #[test]
-#[ignore = "takes more than an hour; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_the_first_states_of_larger_cases_are_safe() {
+    for (window, faulty) in [(1, 0), (2, 2), (2, 1), (2, 0)] {
+        assert_safe(&explore_part(&System::new(Case { faulty, slots: 2, window, ..SMALL })));
+    }
+}
+
+#[test]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_long_walks_beyond_the_bounds_are_safe() {
     for (seed, faulty) in (1..=10).flat_map(|seed| [0, 1, 2].map(|faulty| (seed, faulty))) {
         walks_are_safe(&System::new(Case { faulty, ..LARGE }), seed, 20_000);

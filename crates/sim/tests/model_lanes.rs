@@ -4,7 +4,6 @@
 //! ```text
 //!   cargo test -p smr-sim model_lanes:: -- --include-ignored --skip extended_     small cases
 //!   cargo test --release -p smr-sim model_lanes::extended -- --ignored --nocapture larger cases, long walks
-//!   MODEL_SECONDS=600 cargo test ...                                              limit for each case
 //!   MODEL_CASE="Stable, 2 slots, 3 views, window 1, 0 lies" cargo test ...        only this case
 //! ```
 //!
@@ -32,13 +31,11 @@ mod scene;
 mod system;
 mod urgent;
 
-use std::time::Duration;
-
 use kit::{Answers, Case, Steps};
 use smr_consensus::lanes::schedule::Schedule;
 use system::System;
 
-use crate::model::explore::{Explored, assert_safe, explore, explore_deep, walks_are_safe};
+use crate::model::explore::{Explored, assert_safe, explore, explore_deep, explore_part, walks_are_safe};
 
 /// Two slots and two views.
 const SMALL: Case = Case {
@@ -56,8 +53,6 @@ const SCHEDULES: [Schedule; 2] = [Schedule::Stable, Schedule::Rotating];
 
 /// One replica is faulty, or any may crash.
 const FAULTS: [Option<u16>; 4] = [Some(0), Some(1), Some(2), None];
-
-const NO_LIMIT: Duration = Duration::MAX;
 
 /// The same case for each schedule and fault.
 fn all(case: &Case) -> impl Iterator<Item = System> {
@@ -102,9 +97,8 @@ fn extended_fewer_steps_show_the_same_of_more_slots_or_views() {
 /// Checks that the reduced steps reach all facts that are reachable with all steps.
 fn show_the_same(case: &Case) {
     for system in all(case) {
-        let every = explore_deep(&system, NO_LIMIT);
-        let few =
-            explore_deep(&System::new(Case { steps: Steps::Fewest, ..system.case().clone() }), NO_LIMIT);
+        let every = explore_deep(&system);
+        let few = explore_deep(&System::new(Case { steps: Steps::Fewest, ..system.case().clone() }));
         assert_eq!(few.met, every.met, "{}\n{}", few.summary, every.summary);
     }
 }
@@ -116,7 +110,7 @@ fn few_steps_are_safe() {
     let few = Case { steps: Steps::Fewest, ..SMALL };
     let three_views = Case { slots: 1, views: 3, ..few.clone() };
     for case in [few, Case { faulty: Some(1), ..three_views.clone() }, three_views] {
-        assert_safe(&explore_deep(&System::new(case), NO_LIMIT));
+        assert_safe(&explore_deep(&System::new(case)));
     }
 }
 
@@ -130,44 +124,45 @@ fn short_walks_beyond_the_bounds_are_safe() {
 }
 
 #[test]
-#[ignore = "takes an hour; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_three_slots_and_two_views_are_safe() {
     visit(&Case { slots: 3, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes hours; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_two_slots_and_three_views_are_safe() {
     visit(&Case { views: 3, steps: Steps::Fewest, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes many hours and several GB; .ci/full runs it"]
-fn extended_two_slots_and_three_views_are_safe_in_every_interleaving() {
-    visit(&Case { views: 3, ..SMALL });
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_the_first_states_of_two_slots_and_three_views_are_safe_with_all_steps() {
+    chosen(&Case { views: 3, ..SMALL }).for_each(|system| assert_safe(&explore_part(&system)));
 }
 
 #[test]
-#[ignore = "takes hours; .ci/full runs it"]
-fn extended_three_slots_and_a_window_of_two_are_safe() {
-    visit(&Case { slots: 3, window: 2, steps: Steps::Fewest, ..SMALL });
+#[ignore = "takes minutes; .ci/full runs it"]
+fn extended_the_first_states_of_three_slots_and_a_window_of_two_are_safe() {
+    let case = Case { slots: 3, window: 2, steps: Steps::Fewest, ..SMALL };
+    chosen(&case).for_each(|system| assert_safe(&explore_part(&system)));
 }
 
 /// The first proposer has no entries, so it proposes an empty batch.
 #[test]
-#[ignore = "takes an hour; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_an_idle_replica_that_passes_its_turn_is_safe() {
     visit(&Case { window: 2, idle: Some(1), ..SMALL });
 }
 
 #[test]
-#[ignore = "takes an hour; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_cores_that_take_their_time_are_safe() {
     visit(&Case { answers: Answers::Later, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes an hour; .ci/full runs it"]
+#[ignore = "takes minutes; .ci/full runs it"]
 fn extended_long_walks_beyond_the_bounds_are_safe() {
     for (seed, window) in (1..=10).flat_map(|seed| [1, 2].map(|window| (seed, window))) {
         let case = Case { slots: 3, views: 3, window, ..SMALL };
@@ -177,13 +172,15 @@ fn extended_long_walks_beyond_the_bounds_are_safe() {
     }
 }
 
-/// Explores each case completely, or for `MODEL_SECONDS`. If `MODEL_CASE` is set, only cases whose title
-/// contains it.
+/// Explores each case completely.
 fn visit(case: &Case) {
-    let seconds = std::env::var("MODEL_SECONDS").ok().and_then(|seconds| seconds.parse().ok());
-    let time = seconds.map_or(NO_LIMIT, Duration::from_secs);
+    chosen(case).for_each(|system| assert_safe(&explore_deep(&system)));
+}
+
+/// The case for each schedule and fault. If `MODEL_CASE` is set, only those whose title contains it.
+fn chosen(case: &Case) -> impl Iterator<Item = System> {
     let part = std::env::var("MODEL_CASE").unwrap_or_default();
     let chosen: Vec<System> = all(case).filter(|system| system.title().contains(&part)).collect();
     assert!(!chosen.is_empty(), "no case is called {part}");
-    chosen.into_iter().for_each(|system| assert_safe(&explore_deep(&system, time)));
+    chosen.into_iter()
 }

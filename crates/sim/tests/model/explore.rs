@@ -1,4 +1,4 @@
-//! Explores a model: exhaustively, for a limited time, or by random walks.
+//! Explores a model: exhaustively, up to a number of states, or by random walks.
 //!
 //! A visited state needs eight bytes, so its path is not stored. To explain a violation, a second search
 //! finds a path again. It considers only states whose replicas can still become those of the violating state.
@@ -14,8 +14,11 @@ use crate::model::compact::Marks;
 
 const THREADS: usize = 2;
 
-/// Number of states that a thread processes between two checks of the clock and of the other threads.
+/// Number of states that a thread processes between two checks of the limit and of the other threads.
 const AT_ONCE: usize = 1024;
+
+/// The states that [`explore_part`] visits.
+const PART: usize = 5_000_000;
 
 /// Interval of progress reports.
 const NEWS: Duration = Duration::from_secs(60);
@@ -100,7 +103,8 @@ pub(crate) struct Found {
 struct Search<'a, M> {
     model: &'a M,
     began: Instant,
-    time: Duration,
+    /// The search stops after this number of states.
+    limit: usize,
     visited: Marks,
     states: AtomicUsize,
     steps: AtomicUsize,
@@ -114,12 +118,12 @@ struct Search<'a, M> {
 }
 
 impl<'a, M: Explored> Search<'a, M> {
-    fn new(model: &'a M, time: Duration) -> Search<'a, M> {
+    fn new(model: &'a M, limit: usize) -> Search<'a, M> {
         let never = model.properties().into_iter().filter(|property| property.expected == Expected::Never);
         Search {
             model,
             began: Instant::now(),
-            time,
+            limit,
             visited: Marks::new(),
             states: AtomicUsize::new(0),
             steps: AtomicUsize::new(0),
@@ -152,8 +156,7 @@ impl<'a, M: Explored> Search<'a, M> {
     }
 
     fn is_over(&self) -> bool {
-        let over = self.began.elapsed() >= self.time;
-        if over {
+        if self.states.load(Ordering::Relaxed) >= self.limit {
             self.stop.store(true, Ordering::Relaxed);
         }
         self.stop.load(Ordering::Relaxed)
@@ -280,9 +283,18 @@ impl Spare {
     }
 }
 
-/// Visits all states depth first, which needs less memory, or as many as possible in `time`.
-pub(crate) fn explore_deep(model: &impl Explored, time: Duration) -> Found {
-    let search = Search::new(model, time);
+/// Visits all states depth first, which needs less memory.
+pub(crate) fn explore_deep(model: &impl Explored) -> Found {
+    explore_up_to(model, usize::MAX)
+}
+
+/// Visits the first states of a case that is too large for [`explore_deep`].
+pub(crate) fn explore_part(model: &impl Explored) -> Found {
+    explore_up_to(model, PART)
+}
+
+fn explore_up_to(model: &impl Explored, states: usize) -> Found {
+    let search = Search::new(model, states);
     let start = model.start();
     search.visit(None, start);
     let spare = Spare {
@@ -335,7 +347,7 @@ fn dive<M: Explored>(search: &Search<'_, M>, spare: &Spare, mut stack: Vec<(Stat
 
 /// Visits all states breadth first, so that a violation has a shortest path.
 pub(crate) fn explore(model: &impl Explored) -> Found {
-    let search = Search::new(model, Duration::MAX);
+    let search = Search::new(model, usize::MAX);
     let start = model.start();
     search.visit(None, start);
     let (mut layer, mut depth) = (vec![start], 0);
@@ -371,7 +383,7 @@ fn widen<M: Explored>(search: &Search<'_, M>, states: &[State], depth: usize) ->
 
 /// Takes random walks from the first state to an end, until the number of steps is reached.
 pub(crate) fn walk(model: &impl Explored, seed: u64, steps: usize) -> Found {
-    let search = Search::new(model, Duration::MAX);
+    let search = Search::new(model, usize::MAX);
     let (mut chance, mut taken, mut next) = (Rng::new(seed), 0, Vec::new());
     let mut way = Vec::new();
     while taken < steps && !search.is_over() {
