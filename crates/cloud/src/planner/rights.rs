@@ -36,7 +36,10 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
     // An earlier version refuses the whole order if it names a gateway.
     let knows_gateways = reports.confirm(|status| status.version >= Version::V0_4_0);
     let clients = if knows_gateways { record.rights() } else { record.blueprint.rights() };
+    let is_early = reports.confirm(|status| status.version < Version::V0_4_0);
     match reports.rights() {
+        // Otherwise one replica that claims an earlier version could have the gateways shut out.
+        Some(_) if !is_early && clients != record.rights() => Standing::Unknown,
         Some(rights) if rights.clients == clients => Standing::InForce,
         Some(rights) => Standing::Due(Rights { order: rights.order + 1, clients }),
         None if clients.is_none() => Standing::InForce,
@@ -93,5 +96,20 @@ mod tests {
         let opened = Rights { order: 2, clients: None };
         assert_eq!(standing(&open, &both), Standing::Due(opened));
         assert_eq!(standing(&open, &[new.clone(), new]), Standing::InForce);
+    }
+
+    #[test]
+    fn gateways_are_left_out_only_if_enough_replicas_report_an_earlier_version() {
+        let mut of = blueprint("kv", 4);
+        (of.faults, of.clients) = (1, Some(Clients::Listed([PublicKey([1; 32])].into())));
+        of.web = Some(smr_plan::Web::default());
+        let record = Record { relay: Some(PublicKey([2; 32])), ..Record::new(of) };
+        let in_force = Rights { order: 1, clients: record.rights() };
+        let [latest, early] = [Version::LATEST, Version::V0_3_0].map(|it| reports([it; 2], &in_force));
+
+        assert_eq!(standing(&record, &[latest.clone(), early.clone()]), Standing::Unknown);
+        assert_eq!(standing(&record, &[latest.clone(), latest, early.clone()]), Standing::InForce);
+        let without = Rights { order: 2, clients: record.blueprint.rights() };
+        assert_eq!(standing(&record, &[early.clone(), early]), Standing::Due(without));
     }
 }

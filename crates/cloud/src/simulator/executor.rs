@@ -1,6 +1,7 @@
 //! Performs the steps of a planner on the model, and checks its rules on the way.
 
 use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use smr_crypto::IdentityKey;
 use smr_node::operator;
 use smr_node::serve::PublicFile;
-use smr_replica::{Incarnations, Order, Version};
+use smr_replica::{Incarnations, Order, Right, Version};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::faults::{HARMFUL_PROGRAM, HARMFUL_SETTING};
@@ -473,11 +474,16 @@ impl World {
                 assert!(order.agreed.order <= self.log.agreed.order + 1, "a liar has chosen the number");
             }
             Order::Rights(order) => {
-                let is_early = self.log.version < Version::V0_4_0;
-                assert_eq!(
-                    order.rights.clients,
-                    if is_early { record.blueprint.rights() } else { record.rights() }
-                );
+                let clients = &order.rights.clients;
+                if self.log.version < Version::V0_4_0 {
+                    assert_eq!(*clients, record.blueprint.rights());
+                } else if *clients != record.rights() {
+                    // The upgrade may have followed the reports. The next order then adds the gateways.
+                    assert_eq!(*clients, record.blueprint.rights());
+                    let mut in_force = self.log.rights.clients.iter().flat_map(BTreeMap::values);
+                    let is_late = order.rights.order <= self.log.rights.order;
+                    assert!(is_late || in_force.all(|it| *it != Right::Relay), "gateways are shut out");
+                }
                 assert!(order.rights.order <= self.log.rights.order + 1, "a liar has chosen the number");
             }
             Order::Policy(order) => assert_eq!(order.policy, record.policy()),
