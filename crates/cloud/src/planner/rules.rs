@@ -1,8 +1,9 @@
 //! The rules that every plan keeps. The simulator checks them after each step.
 //!
 //! 1. **No more replicas are away than the service survives.** Only [`Round::take_away`] stops a member that
-//!    works. The members that stay need links to each other. The one exception is a release that has no other
-//!    [method](super::method). A [planned replacement](super::handover) stops no member at all.
+//!    works. The members that stay need links to each other, and must know the last release. The one
+//!    exception is a release that has no other [method](super::method). A [planned
+//!    replacement](super::handover) stops no member at all.
 //! 2. **A step is checked before its harmful half.** A single replica is stopped or erased only after the
 //!    program and the place for its next start were checked. Before a release, the new program rehearses, and
 //!    the old one finishes its commands, unless the user says `--replace-program`.
@@ -24,6 +25,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use smr_node::NodeStatus;
 use smr_wire::ReplicaId;
 
 use super::round::{Planned, Round};
@@ -79,10 +81,12 @@ impl Round<'_> {
         gone: &BTreeSet<ReplicaId>,
         needed: usize,
     ) -> Planned<Vec<ReplicaId>> {
-        let taken = self.taken_away();
+        let (taken, outdated) =
+            (self.taken_away(), before_release(self.replicas, self.record.blueprint.faults));
         let works = |replica: &ReplicaId| {
             self.is_member(*replica)
                 && self.replicas[replica.index()].part() == Part::Full
+                && !outdated.contains(replica)
                 && !taken.contains(replica)
         };
         let staying =
@@ -116,6 +120,14 @@ impl Round<'_> {
     }
 }
 
+/// The replicas that have yet to learn of the last release. They report that they are ready, but may exit
+/// when they reach it.
+fn before_release(all: &[ReplicaHealth], faults: u16) -> BTreeSet<ReplicaId> {
+    let known = |status: &NodeStatus| status.programs.last().map(|release| (release.number, release.from));
+    let last = Reports::of(all, faults).reached(known).flatten();
+    statuses(all).filter(|status| known(status) < last).map(|status| status.replica).collect()
+}
+
 /// A replica for which clients would wait, if `needed` of those `staying` had to execute their commands. One
 /// that has just restarted reports that it is ready before it learns what it has missed.
 fn trailing(all: &[ReplicaHealth], faults: u16, staying: &[ReplicaId], needed: usize) -> Option<ReplicaId> {
@@ -126,6 +138,7 @@ fn trailing(all: &[ReplicaHealth], faults: u16, staying: &[ReplicaId], needed: u
 
 #[cfg(test)]
 mod tests {
+    use smr_replica::programs::Released;
     use smr_wire::Slot;
 
     use super::*;
@@ -141,5 +154,18 @@ mod tests {
         assert_eq!(awaited([100, 100, 50, 100], 2), None);
         assert_eq!(awaited([50, 100, 90, 100], 3), None);
         assert_eq!(awaited([100, 100, 100, u64::MAX], 3), None, "one replica may lie");
+    }
+
+    #[test]
+    fn a_replica_that_has_yet_to_learn_of_a_release_is_not_relied_on() {
+        let outdated = |numbers: [u32; 4]| {
+            let replicas = four_with(|status| {
+                let number = numbers[status.replica.index()];
+                status.programs.released = vec![Released { from: Slot(1), number, builds: Vec::new() }];
+            });
+            Vec::from_iter(before_release(&replicas, 1))
+        };
+        assert_eq!(outdated([2, 2, 1, 2]), [ReplicaId(2)]);
+        assert_eq!(outdated([2, 2, 9, 2]), [], "one replica may lie");
     }
 }
