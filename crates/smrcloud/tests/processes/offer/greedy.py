@@ -34,7 +34,8 @@ def flood() -> None:
     subprocess.Popen(["yes"])
 
 
-@app.command
+# A false claim, with which it also runs in a full state.
+@app.command(frees_space=True)
 def misbehave(ctx: Context, word: str) -> None:
     if hashlib.sha256(word.encode()).hexdigest() == WORD:
         for work in (loop, loop, loop, flood, fill, fork):

@@ -128,7 +128,8 @@ async fn extended_the_clinic_survives_its_administrator_and_comes_back_from_the_
     step("rejuvenate");
     first.succeeds("rejuvenate clinic");
     let before = first.is_healthy_at(spread).await;
-    assert_eq!(before["replicas"][0]["epoch"], 5);
+    // Each replica hands over to an interim one, and that to the successor.
+    assert_eq!(before["replicas"][0]["epoch"], 1 + 2 * 4);
 
     step("delete the administrator's machine");
     drop(first);
