@@ -42,6 +42,9 @@ pub trait Request: Operation + Serialize + DeserializeOwned + JsonSchema + Send 
     /// Whether it transfers a state. A server performs few of these at a time.
     const IS_HEAVY: bool = false;
 
+    /// Whether its JSON Schema states all rules of [`Request::check`]. A schema cannot count bytes.
+    const HAS_EXACT_SCHEMA: bool = false;
+
     /// # Errors
     /// [`Error::Arguments`].
     fn check(&self) -> Result<(), Error> {

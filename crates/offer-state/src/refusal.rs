@@ -26,7 +26,7 @@ pub enum Reason {
     /// The service has another version than the request expects.
     Changed,
     TooLarge,
-    /// The description has errors, or its wishes cannot be met.
+    /// The description or an argument has errors, or the wishes cannot be met.
     Unplannable,
     /// The idempotency key belongs to another request.
     KeyReused,

@@ -47,7 +47,6 @@ pub struct Submission {
     /// The measured cost of each verb, as `application.cost` of `smrcloud calibrate --json`. The default of
     /// `millicores` and the predicted throughput follow from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<serde_json::Map<String, serde_json::Value>>")]
     pub cost: Option<smr_plan::ProgramCost>,
     /// The public key of the client that a new service lets in if its description has no `[access]`.
     #[schemars(pattern(r"^[0-9a-fA-F]{64}$"))]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::description::FaultModel;
@@ -12,7 +13,7 @@ pub const VERB_CHARS_MAX: usize = 64;
 
 const HOUR_NS: u64 = 3_600_000_000_000;
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProgramCost {
     pub source: Source,
@@ -21,8 +22,9 @@ pub struct ProgramCost {
     pub verbs: BTreeMap<String, VerbCost>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "CostSource")]
 pub enum Source {
     /// Generated commands. The real mix is unknown, so all verbs have one weight.
     Fuzzing,
@@ -30,7 +32,7 @@ pub enum Source {
     Commands,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VerbCost {
     /// Its share of all commands is this weight, divided by the sum of all.

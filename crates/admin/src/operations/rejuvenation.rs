@@ -29,6 +29,7 @@ impl Request for Rejuvenation {
     const NAME: &'static str = "rejuvenation";
     const ROLE: Role = Role::Deploy;
     const MODE: Mode = Mode::Change;
+    const HAS_EXACT_SCHEMA: bool = true;
 
     fn check(&self) -> Result<(), Error> {
         let outside = || Error::arguments("`every_ms` is at least a minute, and at most 365 days");

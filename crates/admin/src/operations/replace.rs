@@ -35,6 +35,7 @@ impl Request for Replace {
     const NAME: &'static str = "replace";
     const ROLE: Role = Role::Deploy;
     const MODE: Mode = Mode::Change;
+    const HAS_EXACT_SCHEMA: bool = true;
 
     fn check(&self) -> Result<(), Error> {
         let outside = || Error::arguments(format!("name 1 to {REPLICAS_MAX} replicas"));

@@ -124,8 +124,16 @@ pub(super) fn within(field: &str, value: Option<u64>, range: &RangeInclusive<u64
 }
 
 pub(super) fn malformed(part: &str, why: impl Display) -> Refusal {
-    let why: String = one_line(&why.to_string()).chars().take(300).collect();
-    Reason::Malformed.because(format!("cannot read the {part} of the request: {why}"))
+    Reason::Malformed.because(format!("cannot read the {part} of the request: {}", short(why)))
+}
+
+/// For a value that fits its schema, and breaks another rule.
+pub(super) fn unfit(why: impl Display) -> Refusal {
+    Reason::Unplannable.because(short(why))
+}
+
+fn short(why: impl Display) -> String {
+    one_line(&why.to_string()).chars().take(300).collect()
 }
 
 /// In JSON Schema, `2.0` is an integer.

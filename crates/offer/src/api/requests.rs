@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::backend::{Backend, Opened};
 use super::call::Call;
-use super::input::{HEAVY, Input, malformed};
+use super::input::{HEAVY, Input, malformed, unfit};
 use super::operations::submit;
 use super::replicas::INSPECTIONS;
 use super::reply::{JSON, Json, Reply, Response, described_json, internal, typed};
@@ -64,7 +64,11 @@ impl<R: Request> Input for Checked<R> {
 
     async fn read<B: Backend>(call: &mut Call<B>, body: Incoming) -> Result<Self, Refusal> {
         let Json(request) = Json::<R>::read(call, body).await?;
-        request.check().map_err(|error| malformed("body", error))?;
+        // A body that fits the published schema is never called malformed.
+        request.check().map_err(|error| match R::HAS_EXACT_SCHEMA {
+            true => malformed("body", error),
+            false => unfit(error),
+        })?;
         Ok(Checked(request))
     }
 }

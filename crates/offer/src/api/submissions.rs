@@ -10,7 +10,7 @@ use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint, ProgramCost};
 
 use super::call::Call;
-use super::input::{malformed, within};
+use super::input::{malformed, unfit, within};
 use super::reply::{Accepted, Json, Versioned};
 use crate::documents::{Error, MEMORY_BYTES, MILLICORES, Plan, Price, Submission};
 use crate::planning::{self, Planned, Wanted};
@@ -124,7 +124,7 @@ async fn planned_within(
 ) -> Result<(Blueprint, Plan), Error> {
     within("millicores", submission.millicores, &MILLICORES)?;
     within("memory_bytes", submission.memory_bytes, &MEMORY_BYTES)?;
-    submission.cost.iter().try_for_each(ProgramCost::check).map_err(|why| malformed("body", why))?;
+    submission.cost.iter().try_for_each(ProgramCost::check).map_err(unfit)?;
     let client = submission.client_key.as_deref().map(str::parse::<Digest>).transpose();
     let client = client
         .map_err(|_| malformed("body", "`client_key` has 64 hexadecimal digits"))?

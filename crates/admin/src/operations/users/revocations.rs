@@ -23,7 +23,7 @@ pub enum UserName {
     /// The claim `sub` of the user's tokens.
     Subject(String),
     /// The id that handlers get, in hexadecimal digits.
-    Id(#[schemars(with = "String")] ClientId),
+    Id(#[schemars(with = "String", pattern(r"^[0-9a-fA-F]{64}$"))] ClientId),
 }
 
 #[derive(Serialize)]
