@@ -84,7 +84,7 @@ fn short_walks_beyond_the_bounds_are_safe() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_two_slots_and_two_views_are_safe() {
     for faulty in [2, 1] {
         assert_safe(&explore_deep(&System::new(Case { faulty, slots: 2, ..SMALL })));
@@ -92,7 +92,7 @@ fn extended_two_slots_and_two_views_are_safe() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_the_first_states_of_larger_cases_are_safe() {
     for (window, faulty) in [(1, 0), (2, 2), (2, 1), (2, 0)] {
         assert_safe(&explore_part(&System::new(Case { faulty, slots: 2, window, ..SMALL })));
@@ -100,7 +100,7 @@ fn extended_the_first_states_of_larger_cases_are_safe() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_long_walks_beyond_the_bounds_are_safe() {
     for (seed, faulty) in (1..=10).flat_map(|seed| [0, 1, 2].map(|faulty| (seed, faulty))) {
         walks_are_safe(&System::new(Case { faulty, ..LARGE }), seed, 20_000);

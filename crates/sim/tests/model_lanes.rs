@@ -89,7 +89,7 @@ fn fewer_steps_show_the_same() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_fewer_steps_show_the_same_of_more_slots_or_views() {
     [Case { slots: 1, views: 3, ..SMALL }, SMALL].iter().for_each(show_the_same);
 }
@@ -124,25 +124,25 @@ fn short_walks_beyond_the_bounds_are_safe() {
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_three_slots_and_two_views_are_safe() {
     visit(&Case { slots: 3, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_two_slots_and_three_views_are_safe() {
     visit(&Case { views: 3, steps: Steps::Fewest, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_the_first_states_of_two_slots_and_three_views_are_safe_with_all_steps() {
     chosen(&Case { views: 3, ..SMALL }).for_each(|system| assert_safe(&explore_part(&system)));
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_the_first_states_of_three_slots_and_a_window_of_two_are_safe() {
     let case = Case { slots: 3, window: 2, steps: Steps::Fewest, ..SMALL };
     chosen(&case).for_each(|system| assert_safe(&explore_part(&system)));
@@ -150,19 +150,19 @@ fn extended_the_first_states_of_three_slots_and_a_window_of_two_are_safe() {
 
 /// The first proposer has no entries, so it proposes an empty batch.
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_an_idle_replica_that_passes_its_turn_is_safe() {
     visit(&Case { window: 2, idle: Some(1), ..SMALL });
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_cores_that_take_their_time_are_safe() {
     visit(&Case { answers: Answers::Later, ..SMALL });
 }
 
 #[test]
-#[ignore = "takes minutes; .ci/full runs it"]
+#[ignore = "explores a large case; .ci/full runs it"]
 fn extended_long_walks_beyond_the_bounds_are_safe() {
     for (seed, window) in (1..=10).flat_map(|seed| [1, 2].map(|window| (seed, window))) {
         let case = Case { slots: 3, views: 3, window, ..SMALL };

@@ -1,9 +1,9 @@
 //! The rules that every plan keeps. The simulator checks them after each step.
 //!
 //! 1. **No more replicas are away than the service survives.** Only [`Round::take_away`] stops a member that
-//!    works. The members that stay need links to each other, and must know the last release. The one
-//!    exception is a release that has no other [method](super::method). A [planned
-//!    replacement](super::handover) stops no member at all.
+//!    works. The one exception is a release that has no other [method](super::method). The members that stay
+//!    need links to each other, and must know the last release. A [planned replacement](super::handover)
+//!    stops no member at all.
 //! 2. **A step is checked before its harmful half.** A single replica is stopped or erased only after the
 //!    program and the place for its next start were checked. Before a release, the new program rehearses, and
 //!    the old one finishes its commands, unless the user says `--replace-program`.
