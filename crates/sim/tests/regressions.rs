@@ -154,6 +154,20 @@ fn a_first_member_without_a_snapshot_resumes_from_its_log_although_it_knows_a_la
 }
 
 #[test]
+fn a_lagging_member_finds_the_next_configuration_although_the_leaver_has_died() {
+    for protocol in [Paxos, Minbft] {
+        let mut world = started(setting(protocol));
+        suffer(&mut world, [cut(1)]);
+        world.want(protocol, 1, &[Present, Present, New]);
+        run_until(&mut world, "the next configuration", |world| configuration(world, 0).0 > 0);
+        run_for(&mut world, SECOND_US);
+        // The resharing now needs the share of replica 1, which sees only one peer ahead.
+        suffer(&mut world, [Fault::Kill(2), Fault::Reconnect]);
+        finish(&mut world);
+    }
+}
+
+#[test]
 fn a_new_member_is_not_blamed_for_a_bad_share_of_its_predecessor() {
     let (mut shares, member) = (Shares::default(), ReplicaId(1));
     let (before, after) = (Statement::Block(Slot(1)), Statement::Block(Slot(2)));

@@ -67,7 +67,7 @@ pub(super) struct Transition {
     executed_before: Slot,
     /// Number of periods without progress.
     stood: u32,
-    /// Whether `later` comes from this replica's own log, with no word of a correct peer.
+    /// Whether this replica follows `later` without the word of a correct peer.
     is_guess: bool,
     /// The last admitted slot when the application last reported that it stands still.
     starved: Option<Slot>,
@@ -254,6 +254,7 @@ impl Replica {
                 && order.names(self.local.me, &self.secrets.identity.public())
         });
         if is_newer {
+            self.transition.is_guess = false;
             self.turn_to(order);
         } else if order.configuration > self.local.group.configuration {
             self.on_reconfigured(order);
@@ -292,7 +293,7 @@ impl Replica {
 
     /// The replicas that this one talks to.
     pub fn known_replicas(&self) -> KnownReplicas {
-        let Transition { contacts, members, later, before_later, .. } = &self.transition;
+        let Transition { contacts, members, later, before_later, is_guess, .. } = &self.transition;
         let (voters, administrator) = (self.local.group.clone(), self.administrator());
         let partner = self.handover.partner().cloned();
         match later {
@@ -309,7 +310,8 @@ impl Replica {
                     .collect(),
                 contacts: order.next.members.iter().map(Member::contact).collect(),
                 partner,
-                order: Some(order.clone()),
+                // After a restart, a stored order counts as certain.
+                order: if *is_guess { members.clone() } else { Some(order.clone()) },
                 administrator,
             },
         }
@@ -362,13 +364,15 @@ impl Replica {
     fn turn_to_next_members(&mut self, are_ahead: bool) {
         let is_sure = are_ahead || self.transition.is_from_administrator;
         // A faulty peer may have sent the order early. Then the previous members still need this replica's
-        // vote for their last state. So without a correct witness, it turns to the ones and the others by
-        // turns.
+        // vote for their last state, or only they can help it. So without a correct witness, it turns to the
+        // ones and the others by turns.
         let turn = self.transition.stood.is_multiple_of(PERIODS_AT_AN_END);
-        if turn && !is_sure && self.transition.is_guess && !self.transfer.is_wanted() {
+        let is_stranded = self.is_stranded();
+        let may_guess = self.is_confirmed_by_log() || (is_stranded && !self.transition.fetches());
+        if turn && !is_sure && self.transition.is_guess && (is_stranded || !self.transfer.is_wanted()) {
             (self.transition.later, self.transition.is_guess) = (None, false);
-            self.regroup();
-        } else if (is_sure || (turn && self.is_confirmed_by_log()))
+            self.ask_other_replicas();
+        } else if (is_sure || (turn && may_guess))
             && let Some(order) = self.transition.reported.take()
         {
             (self.transition.is_guess, self.transition.is_from_administrator) = (!is_sure, false);
@@ -378,10 +382,20 @@ impl Replica {
         }
     }
 
-    /// Fetches the state from the members in `order` from now on. They may have other numbers than the ones
-    /// that were asked before, and those may have left.
+    /// Whether this replica waits for a state before the end of its configuration. If the members that leave
+    /// have failed, fewer than f+1 of its peers can be in the next one.
+    fn is_stranded(&self) -> bool {
+        self.transfer.is_wanted() && self.restoring.is_none() && !self.is_at_the_end()
+    }
+
+    /// Fetches the state from the members in `order` from now on.
     fn turn_to(&mut self, order: Box<Reconfiguration>) {
         self.transition.follow(order);
+        self.ask_other_replicas();
+    }
+
+    /// They may have other numbers than the ones that were asked before, and those may have left.
+    fn ask_other_replicas(&mut self) {
         self.regroup();
         self.transfer.leave_all();
         if self.restoring.is_none() {
@@ -676,6 +690,24 @@ mod tests {
         assert!(!follows(&mut replica), "the log has yet to decide on it");
         step(&mut replica, Event::Order(Order::Reconfigure(order(3))));
         assert!(follows(&mut replica));
+    }
+
+    #[test]
+    fn a_replica_that_gets_no_state_asks_the_reported_members_and_its_own_by_turns() {
+        let genesis = Arc::new(genesis(ProtocolName::Minbft, 1));
+        let (mut replica, order) = (waiting(&genesis), without(1, &genesis).1);
+        let follows_after_a_turn = |replica: &mut Replica| {
+            replica.on_reconfigured(order.clone());
+            for _ in 0..PERIODS_AT_AN_END {
+                step(replica, Event::Timer(Timer::Repeat));
+            }
+            let known = replica.known_replicas();
+            assert_eq!(known.order, None, "a guess is not stored");
+            !known.later.is_empty()
+        };
+        assert!(!follows_after_a_turn(&mut replica), "it does not lag");
+        replica.on_moved(certificate(Slot(40)));
+        assert_eq!([(); 3].map(|()| follows_after_a_turn(&mut replica)), [true, false, true]);
     }
 
     /// Accepts an order that replaces the member `leaving`.
