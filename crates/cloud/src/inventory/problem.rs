@@ -71,7 +71,7 @@ pub enum Problem {
     CutOff(Vec<ReplicaId>),
     /// These links are down, but the replicas at their ends have links to a quorum.
     LinksBroken(Vec<Link>),
-    /// These replicas stay behind the view or the slot of the others.
+    /// These replicas stay behind the view, the slot or the release of the others.
     Lagging(Vec<ReplicaId>),
     /// The trusted core does not answer, so the replica does not vote.
     CoreStalled { replica: ReplicaId, pid: Option<u32>, stall: Stall },
@@ -337,8 +337,8 @@ impl Problem {
                 format!("These links between replicas are down: {}. {CHECK_NETWORK}", links.join(", "))
             }
             Problem::Lagging(replicas) => format!(
-                "{} {} behind the view or the slot of the others. Check for a slow disk, machine or network; \
-                 `smrcloud logs {name}` has the details.",
+                "{} {} behind the view, the slot or the release of the others. Check for a slow disk, \
+                 machine or network; `smrcloud logs {name}` has the details.",
                 names(replicas)?,
                 if replicas.len() == 1 { "lags" } else { "lag" }
             ),

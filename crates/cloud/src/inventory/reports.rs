@@ -5,6 +5,7 @@
 use smr_node::NodeStatus;
 use smr_replica::programs::Released;
 use smr_replica::{Rights, Version};
+use smr_wire::Slot;
 
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 
@@ -73,6 +74,11 @@ impl<'a> Reports<'a> {
     }
 }
 
+/// The last release that a replica knows, as a value that only grows.
+pub(crate) fn last_release(status: &NodeStatus) -> Option<(u32, Slot)> {
+    status.programs.last().map(|release| (release.number, release.from))
+}
+
 /// As [`Reports::reached`], for at most one value of each replica.
 pub(crate) fn reached<T: Ord>(values: impl IntoIterator<Item = T>, faults: usize) -> Option<T> {
     let mut values = Vec::from_iter(values);
@@ -82,8 +88,6 @@ pub(crate) fn reached<T: Ord>(values: impl IntoIterator<Item = T>, faults: usize
 
 #[cfg(test)]
 mod tests {
-    use smr_wire::Slot;
-
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
 

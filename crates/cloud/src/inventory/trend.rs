@@ -13,14 +13,14 @@ use smr_wire::{ConfigurationNumber, ReplicaId, Slot, View};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::{Verdict, Watch};
 use crate::inventory::replica_health::{Part, ReplicaHealth};
-use crate::inventory::reports::Reports;
+use crate::inventory::reports::{Reports, last_release};
 use crate::state::record::Record;
 
 /// A service counts as stalled if commands wait and nothing is decided for this time. It is longer than a
 /// view change takes.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
-/// Time for a replica to reach the view and the slot of the others.
+/// Time for a replica to reach the view, the slot and the release of the others.
 const LAGS_AFTER: Duration = Duration::from_secs(2);
 
 /// Time for the links of a replica that has just started or joined.
@@ -42,6 +42,7 @@ pub(crate) struct Trend {
 struct Position {
     view: (ConfigurationNumber, View),
     decided: Slot,
+    release: Option<(u32, Slot)>,
 }
 
 impl Trend {
@@ -92,17 +93,21 @@ impl Trend {
 impl Position {
     fn reached(reports: &Reports<'_>) -> Option<Position> {
         let view = reports.reached(|status| (status.configuration, status.view))?;
-        Some(Position { view, decided: reports.reached(|status| status.decided)? })
+        let decided = reports.reached(|status| status.decided)?;
+        Some(Position { view, decided, release: reports.reached(last_release)? })
     }
 
     fn is_ahead_of(self, status: &NodeStatus) -> bool {
-        self.view > (status.configuration, status.view) || self.decided > status.decided
+        self.view > (status.configuration, status.view)
+            || self.decided > status.decided
+            || self.release > last_release(status)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use smr_node::NodePhase;
+    use smr_replica::programs::Released;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
@@ -120,9 +125,12 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_stays_behind_in_slot_or_view_lags() {
-        let changes: [fn(&mut NodeStatus); 2] =
-            [|status| status.decided = Slot(10), |status| status.view = View(1)];
+    fn a_replica_that_stays_behind_in_slot_view_or_release_lags() {
+        let changes: [fn(&mut NodeStatus); 3] = [
+            |status| status.decided = Slot(10),
+            |status| status.view = View(1),
+            |status| status.programs.released.push(Released { from: Slot(1), number: 1, builds: Vec::new() }),
+        ];
         for advance in changes {
             let (second, health) =
                 looked(|_, status| Some(status).filter(|it| it.replica.0 != 2).map_or((), advance));

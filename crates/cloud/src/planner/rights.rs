@@ -8,7 +8,7 @@
 //! Until then, and in services of an earlier version, each replica follows the list that it was sent
 //! ([`crate::state::local`]).
 
-use smr_replica::{Rights, Version};
+use smr_replica::{Right, Rights, Version};
 
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
@@ -34,11 +34,13 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
     }
     let reports = Reports::of(replicas, record.blueprint.faults);
     // An earlier version refuses the whole order if it names a gateway.
-    let knows_gateways = reports.confirm(|status| status.version >= Version::V0_4_0);
+    let mut in_force = reports.rights().into_iter().flat_map(|rights| rights.clients.iter().flatten());
+    let knows_gateways = reports.confirm(|status| status.version >= Version::V0_4_0)
+        || in_force.any(|(_, right)| *right == Right::Relay);
     let clients = if knows_gateways { record.rights() } else { record.blueprint.rights() };
     let is_early = reports.confirm(|status| status.version < Version::V0_4_0);
     match reports.rights() {
-        // Otherwise one replica that claims an earlier version could have the gateways shut out.
+        // Otherwise one replica that claims an earlier version could keep the gateways out.
         Some(_) if !is_early && clients != record.rights() => Standing::Unknown,
         Some(rights) if rights.clients == clients => Standing::InForce,
         Some(rights) => Standing::Due(Rights { order: rights.order + 1, clients }),
@@ -53,7 +55,6 @@ mod tests {
     use smr_crypto::PublicKey;
     use smr_node::NodeStatus;
     use smr_plan::Clients;
-    use smr_replica::Right;
 
     use super::*;
     use crate::inventory::diagnosis::tests::up;
@@ -104,12 +105,15 @@ mod tests {
         (of.faults, of.clients) = (1, Some(Clients::Listed([PublicKey([1; 32])].into())));
         of.web = Some(smr_plan::Web::default());
         let record = Record { relay: Some(PublicKey([2; 32])), ..Record::new(of) };
-        let in_force = Rights { order: 1, clients: record.rights() };
-        let [latest, early] = [Version::LATEST, Version::V0_3_0].map(|it| reports([it; 2], &in_force));
+        let without = Rights { order: 1, clients: record.blueprint.rights() };
+        let with = Rights { order: 2, clients: record.rights() };
+        let [latest, early] = [Version::LATEST, Version::V0_3_0].map(|it| reports([it; 2], &without));
 
+        assert_eq!(standing(&record, &[early.clone(), early.clone()]), Standing::InForce);
         assert_eq!(standing(&record, &[latest.clone(), early.clone()]), Standing::Unknown);
-        assert_eq!(standing(&record, &[latest.clone(), latest, early.clone()]), Standing::InForce);
-        let without = Rights { order: 2, clients: record.blueprint.rights() };
-        assert_eq!(standing(&record, &[early.clone(), early]), Standing::Due(without));
+        assert_eq!(standing(&record, &[latest.clone(), latest, early.clone()]), Standing::Due(with.clone()));
+
+        let [current, liar] = [Version::LATEST, Version::V0_3_0].map(|it| reports([it; 2], &with));
+        assert_eq!(standing(&record, &[current, liar, early]), Standing::InForce, "the third one lags");
     }
 }

@@ -25,7 +25,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use smr_node::NodeStatus;
 use smr_wire::ReplicaId;
 
 use super::round::{Planned, Round};
@@ -34,7 +33,7 @@ use super::wait::Wait;
 use crate::inventory::given_up;
 use crate::inventory::links::BrokenLinks;
 use crate::inventory::replica_health::{Part, ReplicaHealth, statuses};
-use crate::inventory::reports::Reports;
+use crate::inventory::reports::{Reports, last_release};
 use crate::state::blueprint::needed;
 use crate::state::error::DeployError;
 
@@ -123,9 +122,8 @@ impl Round<'_> {
 /// The replicas that have yet to learn of the last release. They report that they are ready, but may exit
 /// when they reach it.
 fn before_release(all: &[ReplicaHealth], faults: u16) -> BTreeSet<ReplicaId> {
-    let known = |status: &NodeStatus| status.programs.last().map(|release| (release.number, release.from));
-    let last = Reports::of(all, faults).reached(known).flatten();
-    statuses(all).filter(|status| known(status) < last).map(|status| status.replica).collect()
+    let last = Reports::of(all, faults).reached(last_release).flatten();
+    statuses(all).filter(|status| last_release(status) < last).map(|status| status.replica).collect()
 }
 
 /// A replica for which clients would wait, if `needed` of those `staying` had to execute their commands. One
