@@ -18,7 +18,7 @@ const THREADS: usize = 2;
 const AT_ONCE: usize = 1024;
 
 /// The states that [`explore_part`] visits.
-const PART: usize = 5_000_000;
+const PART: usize = 12_500_000;
 
 /// Interval of progress reports.
 const NEWS: Duration = Duration::from_secs(60);
