@@ -189,7 +189,7 @@ fn add_contact(page: &mut Exposition, diagnosis: &Diagnosis) {
         ),
         (
             "smrcloud_service_replica_lagging",
-            "Whether the replica stays behind in view or slot.",
+            "Whether the replica stays behind in view, slot or release.",
             &diagnosis.lagging,
         ),
     ] {
