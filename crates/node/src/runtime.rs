@@ -198,7 +198,7 @@ impl Runtime {
     /// Talks to these replicas from now on.
     pub(crate) fn regroup(&self, known: &Arc<KnownReplicas>) {
         self.metrics.resize(known.contacts.len());
-        if let Err(error) = self.addresses.regroup(&known.contacts) {
+        if let Err(error) = self.addresses.regroup(known) {
             warn!(%error, "cannot store the addresses of the members");
         }
         let mut file = self.own.file.lock().unwrap_or_else(PoisonError::into_inner);

@@ -11,7 +11,7 @@ use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 use smr_os::files::{self, FileError, Secrecy};
-use smr_replica::Member;
+use smr_replica::{KnownReplicas, Member};
 use smr_transport::address::{Address, BadAddress};
 use smr_wire::ReplicaId;
 use smr_wire::client::Contact;
@@ -50,6 +50,8 @@ pub struct Addresses {
     first: RwLock<Vec<Contact>>,
     /// The current ones, as the file last had them.
     now: watch::Sender<Vec<String>>,
+    /// Other members that the replica only tries. Neither the file nor a client learns of them.
+    guessed: RwLock<Option<Vec<Contact>>>,
 }
 
 impl Addresses {
@@ -59,6 +61,7 @@ impl Addresses {
             dir: dir.to_owned(),
             first: RwLock::new(members.iter().map(Member::contact).collect()),
             now: watch::Sender::default(),
+            guessed: RwLock::default(),
         };
         addresses.read();
         addresses
@@ -67,16 +70,24 @@ impl Addresses {
     /// The address of a member; empty if the group has become smaller.
     pub(crate) fn of(&self, member: ReplicaId) -> String {
         self.read();
-        self.now.borrow().get(member.index()).cloned().unwrap_or_default()
+        let address = match &*self.guessed.read().unwrap_or_else(PoisonError::into_inner) {
+            Some(guessed) => guessed.get(member.index()).map(|contact| contact.address.clone()),
+            None => self.now.borrow().get(member.index()).cloned(),
+        };
+        address.unwrap_or_default()
     }
 
     /// Notes the current members, with their addresses when the order for them was signed.
-    pub(crate) fn regroup(&self, contacts: &[Contact]) -> Result<(), FileError> {
-        if self.first() == contacts {
+    pub(crate) fn regroup(&self, known: &KnownReplicas) -> Result<(), FileError> {
+        let KnownReplicas { contacts, is_guess, .. } = known;
+        let is_same = self.first() == *contacts;
+        let guessed = (*is_guess && !is_same).then(|| contacts.clone());
+        *self.guessed.write().unwrap_or_else(PoisonError::into_inner) = guessed;
+        if *is_guess || is_same {
             return Ok(());
         }
         let now: Vec<String> = contacts.iter().map(|contact| contact.address.clone()).collect();
-        *self.first.write().unwrap_or_else(PoisonError::into_inner) = contacts.to_vec();
+        self.first.write().unwrap_or_else(PoisonError::into_inner).clone_from(contacts);
         let written = write(&self.dir, &now);
         self.read();
         written
@@ -174,6 +185,23 @@ mod tests {
         write(dir.path(), &["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
         addresses.moved(second, &genesis.members[1].address).await;
         assert_eq!(addresses.of(second), "b:1");
+    }
+
+    #[test]
+    fn the_addresses_from_the_administrator_outlast_a_guess() {
+        let (dir, genesis) = (tempfile::tempdir().unwrap(), crate::fuzzers::genesis());
+        let open = || Addresses::new(dir.path(), &genesis.members, "10.0.0.1:7000");
+        let (addresses, second, own) = (open(), ReplicaId(1), KnownReplicas::first(&genesis, None));
+        addresses.change(&["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
+        let mut next = KnownReplicas { is_guess: true, ..own.clone() };
+        next.contacts[1].address = "successor:1".to_owned();
+        addresses.regroup(&next).unwrap();
+        assert_eq!(addresses.of(second), "successor:1");
+        assert_eq!(open().of(second), "b:1", "after a restart");
+        addresses.regroup(&own).unwrap();
+        assert_eq!(addresses.of(second), "b:1");
+        addresses.regroup(&KnownReplicas { is_guess: false, ..next }).unwrap();
+        assert_eq!(open().of(second), "successor:1");
     }
 
     #[tokio::test]

@@ -427,6 +427,8 @@ pub struct KnownReplicas {
     pub later: Vec<Group>,
     /// Where the replicas are, by number.
     pub contacts: Vec<Contact>,
+    /// Whether the replica only tries these contacts, and may return to its previous ones.
+    pub is_guess: bool,
     /// The other replica with the number of this one, in a planned replacement. It gets no broadcasts.
     pub partner: Option<Contact>,
     /// The order with which they became members, unless the genesis names them. A replica that has lost its
@@ -455,6 +457,7 @@ impl KnownReplicas {
             voters: Arc::new(genesis.group()),
             later: order.map_or_else(Vec::new, |order| order.groups(genesis.service()).into()),
             contacts: members.iter().map(Member::contact).collect(),
+            is_guess: false,
             partner: None,
             order: order.cloned().map(Box::new),
             administrator: genesis.administrator,

@@ -69,6 +69,8 @@ pub(super) struct Transition {
     stood: u32,
     /// Whether this replica follows `later` without the word of a correct peer.
     is_guess: bool,
+    /// How often this transfer has lost its goal because the replica turned to other members.
+    interruptions: u32,
     /// The last admitted slot when the application last reported that it stands still.
     starved: Option<Slot>,
     /// Number of outstanding requests to the trusted core.
@@ -91,6 +93,12 @@ impl Transition {
     /// Accepts certificates of the members in `order`, to fetch their state.
     pub(super) fn follow(&mut self, order: Box<Reconfiguration>) {
         (self.later, self.before_later) = (Some(order), None);
+    }
+
+    /// Whether the members that the replica asks have had their time. Each interruption doubles it. So a
+    /// transfer of any length fits in the end, and no faulty source can keep the replica with itself.
+    fn has_turn_ended(&self) -> bool {
+        self.stood.is_multiple_of(PERIODS_AT_AN_END.saturating_mul(2u32.saturating_pow(self.interruptions)))
     }
 
     /// Whether this replica fetches the state of members that it knows from an order.
@@ -295,11 +303,11 @@ impl Replica {
     pub fn known_replicas(&self) -> KnownReplicas {
         let Transition { contacts, members, later, before_later, is_guess, .. } = &self.transition;
         let (voters, administrator) = (self.local.group.clone(), self.administrator());
-        let partner = self.handover.partner().cloned();
+        let (partner, is_guess) = (self.handover.partner().cloned(), *is_guess);
         match later {
             None => {
                 let (order, contacts) = (members.clone(), contacts.clone());
-                KnownReplicas { voters, later: Vec::new(), contacts, partner, order, administrator }
+                KnownReplicas { voters, later: Vec::new(), contacts, is_guess, partner, order, administrator }
             }
             Some(order) => KnownReplicas {
                 voters,
@@ -309,9 +317,10 @@ impl Replica {
                     .flat_map(|order| order.groups(self.service))
                     .collect(),
                 contacts: order.next.members.iter().map(Member::contact).collect(),
+                is_guess,
                 partner,
                 // After a restart, a stored order counts as certain.
-                order: if *is_guess { members.clone() } else { Some(order.clone()) },
+                order: if is_guess { members.clone() } else { Some(order.clone()) },
                 administrator,
             },
         }
@@ -352,6 +361,13 @@ impl Replica {
             self.want_state(slot);
         }
         self.transition.stood = if stands { self.transition.stood + 1 } else { 0 };
+        if !self.transfer.is_wanted() {
+            self.transition.interruptions = 0;
+            // It has caught up within its own configuration.
+            if self.transition.is_guess && !self.is_at_the_end() {
+                self.turn_back();
+            }
+        }
         let ahead = std::mem::take(&mut self.transition.ahead);
         if stands {
             self.turn_to_next_members(ahead.len() >= self.local.group.one_correct());
@@ -366,18 +382,20 @@ impl Replica {
         // A faulty peer may have sent the order early. Then the previous members still need this replica's
         // vote for their last state, or only they can help it. So without a correct witness, it turns to the
         // ones and the others by turns.
-        let turn = self.transition.stood.is_multiple_of(PERIODS_AT_AN_END);
+        let turn = self.transition.has_turn_ended();
         let is_stranded = self.is_stranded();
         let may_guess = self.is_confirmed_by_log() || (is_stranded && !self.transition.fetches());
         if turn && !is_sure && self.transition.is_guess && (is_stranded || !self.transfer.is_wanted()) {
-            (self.transition.later, self.transition.is_guess) = (None, false);
-            self.ask_other_replicas();
+            self.turn_back();
         } else if (is_sure || (turn && may_guess))
             && let Some(order) = self.transition.reported.take()
         {
-            (self.transition.is_guess, self.transition.is_from_administrator) = (!is_sure, false);
+            let was_guess = std::mem::replace(&mut self.transition.is_guess, !is_sure);
+            self.transition.is_from_administrator = false;
             if self.transition.later.as_ref() != Some(&order) {
                 self.turn_to(order);
+            } else if was_guess != self.transition.is_guess {
+                self.regroup();
             }
         }
     }
@@ -394,9 +412,16 @@ impl Replica {
         self.ask_other_replicas();
     }
 
+    /// Gives up a guess, and returns to the members of this configuration.
+    fn turn_back(&mut self) {
+        (self.transition.later, self.transition.is_guess) = (None, false);
+        self.ask_other_replicas();
+    }
+
     /// They may have other numbers than the ones that were asked before, and those may have left.
     fn ask_other_replicas(&mut self) {
         self.regroup();
+        self.transition.interruptions += u32::from(self.transfer.progress().is_some());
         self.transfer.leave_all();
         if self.restoring.is_none() {
             self.seek_state();
@@ -562,7 +587,7 @@ mod tests {
     use crate::Genesis;
     use crate::common::{genesis, key, secrets};
     use crate::interface::effect::{Event, Input};
-    use crate::interface::message::Message;
+    use crate::interface::message::{Message, Offer};
     use crate::state::configuration::tests::{at, readmission};
     use crate::state::system::SystemState;
     use smr_consensus::checkpoint::Checkpoint;
@@ -708,6 +733,58 @@ mod tests {
         assert!(!follows_after_a_turn(&mut replica), "it does not lag");
         replica.on_moved(certificate(Slot(40)));
         assert_eq!([(); 3].map(|()| follows_after_a_turn(&mut replica)), [true, false, true]);
+    }
+
+    /// A replica that lags, and follows an order that one peer has reported.
+    fn guessing(genesis: &Arc<Genesis>) -> (Replica, Box<Reconfiguration>) {
+        let (mut replica, order) = (waiting(genesis), without(1, genesis).1);
+        replica.on_moved(certificate(Slot(40)));
+        replica.on_reconfigured(order.clone());
+        for _ in 0..PERIODS_AT_AN_END {
+            step(&mut replica, Event::Timer(Timer::Repeat));
+        }
+        assert!(replica.known_replicas().is_guess);
+        (replica, order)
+    }
+
+    /// What the replica tells its runtime about the members in the next period.
+    fn regrouped(replica: &mut Replica) -> Option<Arc<KnownReplicas>> {
+        step(replica, Event::Timer(Timer::Repeat)).into_iter().find_map(|effect| match effect {
+            Effect::Regroup(known) => Some(known),
+            _ => None,
+        })
+    }
+
+    #[test]
+    fn turns_grow_longer_while_they_interrupt_a_transfer() {
+        let (mut replica, order) = guessing(&Arc::new(genesis(ProtocolName::Minbft, 1)));
+        let turns = [(); 5].map(|()| {
+            let offer = Offer { certificate: certificate(Slot(40)), count: 1, root: Digest::default() };
+            replica.on_state_offer(ReplicaId(0), offer);
+            assert!(replica.transfer.progress().is_some());
+            replica.on_reconfigured(order.clone());
+            (1..1000).find(|_| regrouped(&mut replica).is_some()).expect("each turn ends")
+        });
+        assert_eq!(turns, [10, 20, 40, 80, 160]);
+    }
+
+    #[test]
+    fn a_replica_that_catches_up_in_its_own_configuration_gives_up_its_guess() {
+        let genesis = Arc::new(genesis(ProtocolName::Minbft, 1));
+        let (mut replica, _) = guessing(&genesis);
+        replica.transfer.finish();
+        take_over(&mut replica, Slot(40), SystemState::new(&genesis));
+        let known = regrouped(&mut replica).expect("it turns back at once");
+        assert!(known.later.is_empty() && !known.is_guess);
+    }
+
+    #[test]
+    fn a_guess_is_stored_once_enough_peers_confirm_it() {
+        let (mut replica, order) = guessing(&Arc::new(genesis(ProtocolName::Minbft, 1)));
+        replica.on_reconfigured(order.clone());
+        replica.transition.ahead.extend([ReplicaId(0), ReplicaId(1)]);
+        let known = regrouped(&mut replica).expect("the order is certain");
+        assert!(known.order == Some(order) && !known.is_guess);
     }
 
     /// Accepts an order that replaces the member `leaving`.
