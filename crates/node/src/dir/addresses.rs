@@ -6,6 +6,7 @@
 //! A link that works stays, also if the address of its peer changes: the new one may be wrong. The next
 //! connection uses the new address.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
@@ -50,8 +51,8 @@ pub struct Addresses {
     first: RwLock<Vec<Contact>>,
     /// The current ones, as the file last had them.
     now: watch::Sender<Vec<String>>,
-    /// Other members that the replica only tries. Neither the file nor a client learns of them.
-    guessed: RwLock<Option<Vec<Contact>>>,
+    /// The addresses of further replicas that this one only tries. Neither the file nor a client gets them.
+    guessed: RwLock<BTreeMap<usize, String>>,
 }
 
 impl Addresses {
@@ -70,20 +71,20 @@ impl Addresses {
     /// The address of a member; empty if the group has become smaller.
     pub(crate) fn of(&self, member: ReplicaId) -> String {
         self.read();
-        let address = match &*self.guessed.read().unwrap_or_else(PoisonError::into_inner) {
-            Some(guessed) => guessed.get(member.index()).map(|contact| contact.address.clone()),
-            None => self.now.borrow().get(member.index()).cloned(),
-        };
-        address.unwrap_or_default()
+        let guessed =
+            self.guessed.read().unwrap_or_else(PoisonError::into_inner).get(&member.index()).cloned();
+        guessed.or_else(|| self.now.borrow().get(member.index()).cloned()).unwrap_or_default()
     }
 
     /// Notes the current members, with their addresses when the order for them was signed.
     pub(crate) fn regroup(&self, known: &KnownReplicas) -> Result<(), FileError> {
         let KnownReplicas { contacts, is_guess, .. } = known;
-        let is_same = self.first() == *contacts;
-        let guessed = (*is_guess && !is_same).then(|| contacts.clone());
-        *self.guessed.write().unwrap_or_else(PoisonError::into_inner) = guessed;
-        if *is_guess || is_same {
+        let first = self.first();
+        let is_new = |id: usize| first.get(id).is_none_or(|first| first.key != contacts[id].key);
+        let guessed = (0..contacts.len()).filter(|id| *is_guess && is_new(*id));
+        *self.guessed.write().unwrap_or_else(PoisonError::into_inner) =
+            guessed.map(|id| (id, contacts[id].address.clone())).collect();
+        if *is_guess || first == *contacts {
             return Ok(());
         }
         let now: Vec<String> = contacts.iter().map(|contact| contact.address.clone()).collect();
@@ -195,8 +196,10 @@ mod tests {
         addresses.change(&["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
         let mut next = KnownReplicas { is_guess: true, ..own.clone() };
         next.contacts[1].address = "successor:1".to_owned();
+        next.contacts[1].key = genesis.administrator;
         addresses.regroup(&next).unwrap();
         assert_eq!(addresses.of(second), "successor:1");
+        assert_eq!(addresses.of(ReplicaId(2)), "c:1", "this member stays");
         assert_eq!(open().of(second), "b:1", "after a restart");
         addresses.regroup(&own).unwrap();
         assert_eq!(addresses.of(second), "b:1");

@@ -390,20 +390,20 @@ impl Replica {
         } else if (is_sure || (turn && may_guess))
             && let Some(order) = self.transition.reported.take()
         {
-            let was_guess = std::mem::replace(&mut self.transition.is_guess, !is_sure);
             self.transition.is_from_administrator = false;
             if self.transition.later.as_ref() != Some(&order) {
+                self.transition.is_guess = !is_sure;
                 self.turn_to(order);
-            } else if was_guess != self.transition.is_guess {
+            } else if is_sure && std::mem::take(&mut self.transition.is_guess) {
                 self.regroup();
             }
         }
     }
 
-    /// Whether this replica waits for a state before the end of its configuration. If the members that leave
-    /// have failed, fewer than f+1 of its peers can be in the next one.
+    /// Whether this replica waits for a state. If the members that leave have failed, fewer than f+1 of its
+    /// peers can be in the next configuration.
     fn is_stranded(&self) -> bool {
-        self.transfer.is_wanted() && self.restoring.is_none() && !self.is_at_the_end()
+        self.transfer.is_wanted() && self.restoring.is_none()
     }
 
     /// Fetches the state from the members in `order` from now on.
@@ -776,6 +776,17 @@ mod tests {
         take_over(&mut replica, Slot(40), SystemState::new(&genesis));
         let known = regrouped(&mut replica).expect("it turns back at once");
         assert!(known.later.is_empty() && !known.is_guess);
+    }
+
+    #[test]
+    fn a_wrong_guess_also_ends_at_the_barrier() {
+        let genesis = Arc::new(genesis(ProtocolName::Minbft, 1));
+        let (mut replica, _) = guessing(&genesis);
+        replica.system = without(0, &genesis).0;
+        replica.on_moved(certificate(replica.system.slot.next()));
+        assert!(replica.is_at_the_end() && replica.transfer.is_wanted());
+        let known = (0..PERIODS_AT_AN_END).find_map(|_| regrouped(&mut replica));
+        assert!(known.expect("it turns back").later.is_empty());
     }
 
     #[test]
