@@ -747,7 +747,7 @@ mod tests {
         (replica, order)
     }
 
-    /// What the replica tells its runtime about the members in the next period.
+    /// The members that the replica reports to its runtime in the next period.
     fn regrouped(replica: &mut Replica) -> Option<Arc<KnownReplicas>> {
         step(replica, Event::Timer(Timer::Repeat)).into_iter().find_map(|effect| match effect {
             Effect::Regroup(known) => Some(known),
