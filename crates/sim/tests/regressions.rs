@@ -160,9 +160,13 @@ fn a_lagging_member_finds_the_next_configuration_although_the_leaver_has_died() 
         suffer(&mut world, [cut(1)]);
         world.want(protocol, 1, &[Present, Present, New]);
         run_until(&mut world, "the next configuration", |world| configuration(world, 0).0 > 0);
+        let opening = world.status(0).stable;
+        run_until(&mut world, "a checkpoint of the new members", |world| world.status(0).stable > opening);
         run_for(&mut world, SECOND_US);
-        // The resharing now needs the share of replica 1, which sees only one peer ahead.
-        suffer(&mut world, [Fault::Kill(2), Fault::Reconnect]);
+        // Replica 1 cannot check their certificate, and sees only one peer ahead. The simulator would
+        // postpone a `Kill` until after the change.
+        suffer(&mut world, [Fault::Pause(2, LONG_US), Fault::Reconnect]);
+        run_until(&mut world, "the return of replica 1", |world| configuration(world, 1).0 > 0);
         finish(&mut world);
     }
 }

@@ -67,6 +67,15 @@ fn a_compaction_ends_only_the_watchers_that_need_its_history() {
 }
 
 #[test]
+fn a_compaction_that_overtakes_the_current_watchers_also_ends_the_lagging_ones() {
+    let mut watchers = Watchers::default();
+    watch(&mut watchers, 0, 7);
+    watch(&mut watchers, 3, 7);
+    watchers.lose(Group::Current, 12);
+    assert_eq!(sent(&mut watchers), ["0 lost 12", "1 lost 12"]);
+}
+
+#[test]
 fn a_revision_is_split_only_into_fragments() {
     let mut watchers = Watchers::default();
     watch(&mut watchers, 1, 3);

@@ -136,7 +136,12 @@ fn extended_a_resource_is_archived_and_begins_again_at_an_earlier_time() {
          echo 1 >/proc/sys/net/ipv4/conf/hub/route_localnet
          iptables -t nat -I PREROUTING -d 10.77.0.1 -p tcp --dport 9000 -j DNAT --to 127.0.0.1"
     ));
-    cluster.until("cat store/credentials", "AWS_SECRET");
+    cluster.until(
+        ". store/credentials; curl -sS -X PUT -w %{http_code} --aws-sigv4 aws:amz:us-east-1:s3 \
+         -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+         http://127.0.0.1:9000/archives -o /dev/null",
+        "200",
+    );
     cluster.run(
         "echo passphrase=secret | cat - store/credentials >values
          kubectl create secret generic store --type smrcloud.com/archive --from-env-file values",
