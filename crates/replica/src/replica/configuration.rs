@@ -95,8 +95,8 @@ impl Transition {
         (self.later, self.before_later) = (Some(order), None);
     }
 
-    /// Whether the members that the replica asks have had their time. Each interruption doubles it. So a
-    /// transfer of any length fits in the end, and no faulty source can keep the replica with itself.
+    /// Whether it is time to ask the other members. Each interrupted transfer doubles the length of a turn.
+    /// So a transfer of any size finally fits into one, and a faulty source cannot prevent the next turn.
     fn has_turn_ended(&self) -> bool {
         self.stood.is_multiple_of(PERIODS_AT_AN_END.saturating_mul(2u32.saturating_pow(self.interruptions)))
     }
@@ -363,7 +363,7 @@ impl Replica {
         self.transition.stood = if stands { self.transition.stood + 1 } else { 0 };
         if !self.transfer.is_wanted() {
             self.transition.interruptions = 0;
-            // It has caught up within its own configuration.
+            // The replica has caught up within its own configuration.
             if self.transition.is_guess && !self.is_at_the_end() {
                 self.turn_back();
             }
