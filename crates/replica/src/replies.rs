@@ -760,6 +760,25 @@ mod tests {
     }
 
     #[test]
+    fn a_correction_reaches_each_repeat_and_copy_of_a_reply_but_no_refusal() {
+        let mut blocks = Blocks::new(16, 1 << 20);
+        let (wrong, right) = (Outcome::Answer(vec![1]), Outcome::Answer(vec![2]));
+        let stale = Outcome::Refused(Refusal::Stale);
+        blocks.add(Slot(1), closed(vec![with(1, wrong.clone())]));
+        blocks.add(Slot(2), closed(vec![with(2, wrong.clone()), with(1, stale.clone())]));
+        blocks.add(Slot(3), closed(vec![with(1, wrong.clone())]));
+        blocks.add(Slot(4), closed(vec![with(3, wrong.clone())]).with([(0, key(1).1)].into()));
+        let slots = [1, 2, 3, 4].map(Slot);
+        slots.into_iter().for_each(|slot| blocks.prove(slot, BlockProof::Channel));
+
+        assert_eq!(blocks.correct(Slot(1), &key(1), &right), [Slot(1), Slot(3), Slot(4)]);
+        let members = slots.iter().flat_map(|slot| blocks.blocks[slot].members());
+        let outcomes: Vec<&Outcome> = members.map(Member::outcome).collect();
+        assert_eq!(outcomes, [&right, &wrong, &stale, &right, &right]);
+        assert_eq!(slots.map(|slot| blocks.is_proven(slot)), [false, true, false, false]);
+    }
+
+    #[test]
     fn an_author_of_a_bad_share_is_reported_once_and_then_ignored() {
         let mut shares = Shares::default();
         let statement = Statement::Block(Slot(1));
