@@ -7,7 +7,7 @@ use smr_consensus::{EngineEvent, Entry, EntryBody, Protocol as _};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey};
 use smr_replica::replies::{Enough, Shares};
-use smr_replica::{Phase, Scheduling, Statement};
+use smr_replica::{AgreedSettings, Phase, Scheduling, Statement};
 use smr_sim::Misdeed;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -167,6 +167,25 @@ fn a_lagging_member_finds_the_next_configuration_although_the_leaver_has_died() 
         // postpone a `Kill` until after the change.
         suffer(&mut world, [Fault::Pause(2, LONG_US), Fault::Reconnect]);
         run_until(&mut world, "the return of replica 1", |world| configuration(world, 1).0 > 0);
+        finish(&mut world);
+    }
+}
+
+#[test]
+fn a_member_that_missed_two_configurations_finds_the_last_although_the_leaver_has_died() {
+    for protocol in [Paxos, Minbft] {
+        let mut world = started(setting(protocol));
+        suffer(&mut world, [cut(1)]);
+        world.want(protocol, 1, &[Present, Present, New]);
+        run_until(&mut world, "the next configuration", |world| configuration(world, 0).0 > 0);
+        run_for(&mut world, SECOND_US);
+        let before = configuration(&world, 0);
+        let settings = [("state_bytes_max".to_owned(), 1 << 30)].into();
+        world.agree_on(AgreedSettings { order: 1, settings });
+        run_until(&mut world, "a further configuration", |world| configuration(world, 0) > before);
+        // The new member has signed its first state, so replica 1 cannot even check that it lags.
+        suffer(&mut world, [Fault::Pause(2, LONG_US), Fault::Reconnect]);
+        run_until(&mut world, "the return of replica 1", |world| configuration(world, 1) > before);
         finish(&mut world);
     }
 }

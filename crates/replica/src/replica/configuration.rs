@@ -83,6 +83,9 @@ pub(super) struct Transition {
 /// members of the next one, or back.
 const PERIODS_AT_AN_END: u32 = 10;
 
+/// Number of periods in which the guessed members have to show a later state. Peers show it once in a period.
+const PERIODS_TO_ANSWER: u32 = 3;
+
 impl Transition {
     /// The members of the first configuration.
     pub(super) fn among(genesis: &Genesis) -> Transition {
@@ -99,6 +102,19 @@ impl Transition {
     /// So a transfer of any size finally fits into one, and a faulty source cannot prevent the next turn.
     fn has_turn_ended(&self) -> bool {
         self.stood.is_multiple_of(PERIODS_AT_AN_END.saturating_mul(2u32.saturating_pow(self.interruptions)))
+    }
+
+    /// Whether the guessed members still have time to show a later state. Only for turns that have not grown.
+    fn awaits_answer(&self) -> bool {
+        self.stood >= PERIODS_AT_AN_END && self.stood % PERIODS_AT_AN_END < PERIODS_TO_ANSWER
+    }
+
+    /// Keeps the newest order, or the administrator's. A faulty peer may repeat an old one without pause.
+    fn report(&mut self, order: Box<Reconfiguration>) {
+        let is_old = self.reported.as_ref().is_some_and(|known| known.configuration > order.configuration);
+        if !is_old && !self.is_from_administrator {
+            self.reported = Some(order);
+        }
     }
 
     /// Whether this replica fetches the state of members that it knows from an order.
@@ -247,7 +263,7 @@ impl Replica {
             return;
         }
         if is_new {
-            self.transition.reported = Some(order);
+            self.transition.report(order);
         } else {
             self.transition.before_later = Some(order);
             self.regroup();
@@ -265,6 +281,7 @@ impl Replica {
             self.transition.is_guess = false;
             self.turn_to(order);
         } else if order.configuration > self.local.group.configuration {
+            (self.transition.reported, self.transition.is_from_administrator) = (None, false);
             self.on_reconfigured(order);
             self.transition.is_from_administrator = self.transition.reported.is_some();
         } else {
@@ -363,28 +380,30 @@ impl Replica {
         self.transition.stood = if stands { self.transition.stood + 1 } else { 0 };
         if !self.transfer.is_wanted() {
             self.transition.interruptions = 0;
-            // The replica has caught up within its own configuration.
-            if self.transition.is_guess && !self.is_at_the_end() {
+            // The replica has caught up in its configuration, or the guessed members have shown no state.
+            if self.transition.is_guess && !self.is_at_the_end() && !self.transition.awaits_answer() {
                 self.turn_back();
             }
         }
         let ahead = std::mem::take(&mut self.transition.ahead);
         if stands {
-            self.turn_to_next_members(ahead.len() >= self.local.group.one_correct());
+            self.turn_to_next_members(ahead.len());
         }
         self.ask_to_rejoin();
     }
 
-    /// Fetches the state from the members of a later configuration, if one has begun. `are_ahead` says
-    /// whether a correct peer is in it.
-    fn turn_to_next_members(&mut self, are_ahead: bool) {
-        let is_sure = are_ahead || self.transition.is_from_administrator;
+    /// Fetches the state from the members of a later configuration, if one has begun. `ahead` peers say
+    /// that they are in it.
+    fn turn_to_next_members(&mut self, ahead: usize) {
+        let is_sure = ahead >= self.local.group.one_correct() || self.transition.is_from_administrator;
         // A faulty peer may have sent the order early. Then the previous members still need this replica's
         // vote for their last state, or only they can help it. So without a correct witness, it turns to the
         // ones and the others by turns.
         let turn = self.transition.has_turn_ended();
         let is_stranded = self.is_stranded();
-        let may_guess = self.is_confirmed_by_log() || (is_stranded && !self.transition.fetches());
+        // Certificates of new members verify only while the replica follows their order.
+        let may_lag = is_stranded || (ahead > 0 && self.restoring.is_none());
+        let may_guess = self.is_confirmed_by_log() || (may_lag && !self.transition.fetches());
         if turn && !is_sure && self.transition.is_guess && (is_stranded || !self.transfer.is_wanted()) {
             self.turn_back();
         } else if (is_sure || (turn && may_guess))
@@ -733,6 +752,36 @@ mod tests {
         assert!(!follows_after_a_turn(&mut replica), "it does not lag");
         replica.on_moved(certificate(Slot(40)));
         assert_eq!([(); 3].map(|()| follows_after_a_turn(&mut replica)), [true, false, true]);
+    }
+
+    #[test]
+    fn a_single_peer_that_claims_to_be_ahead_has_three_periods_of_each_turn_to_prove_it() {
+        let genesis = Arc::new(genesis(ProtocolName::Minbft, 1));
+        let (mut replica, order) = (waiting(&genesis), without(1, &genesis).1);
+        let follows = |_: &u32| {
+            replica.on_reconfigured(order.clone());
+            replica.transition.ahead.insert(ReplicaId(0));
+            step(&mut replica, Event::Timer(Timer::Repeat));
+            assert_eq!(replica.known_replicas().order, None, "a guess is not stored");
+            replica.transition.fetches()
+        };
+        assert_eq!(Vec::from_iter((1..30).filter(follows)), [10, 11, 12, 20, 21, 22]);
+    }
+
+    #[test]
+    fn a_faulty_peer_hides_neither_a_newer_order_nor_that_of_the_administrator() {
+        let genesis = Arc::new(genesis(ProtocolName::Minbft, 1));
+        let Reconfiguration { before, next, .. } = *without(1, &genesis).1;
+        let order = |number| {
+            let (number, service) = (ConfigurationNumber(number), genesis.service());
+            Box::new(Reconfiguration::sign(&key(99), service, number, before.clone(), next.clone()))
+        };
+        let mut replica = waiting(&genesis);
+        [1, 5, 1].into_iter().for_each(|number| replica.on_reconfigured(order(number)));
+        assert_eq!(replica.transition.reported, Some(order(5)));
+        step(&mut replica, Event::Order(Order::Reconfigure(order(3))));
+        [1, 5].into_iter().for_each(|number| replica.on_reconfigured(order(number)));
+        assert_eq!(regrouped(&mut replica).expect("it follows at once").order, Some(order(3)));
     }
 
     /// A replica that lags, and follows an order that one peer has reported.
