@@ -16,6 +16,7 @@ use super::step::{Action, Step};
 use super::wait::Wait;
 use super::wish::Wish;
 use crate::inventory::diagnosis::Diagnosis;
+use crate::inventory::links::BrokenLinks;
 use crate::inventory::problem::{Problem, Verdict, replace_after};
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::risks::VitalReports;
@@ -23,6 +24,7 @@ use crate::provider::back_off::{BackOff, WELL_AFTER};
 use crate::state::blueprint::needed;
 use crate::state::change::Rejuvenation;
 use crate::state::error::DeployError;
+use crate::state::handover::Role;
 
 /// A replica that reports another history than the others for this time has not healed by itself.
 const SUSPECT_AFTER: Duration = Duration::from_secs(60);
@@ -38,6 +40,10 @@ const REFRESH_AGAIN_MS: u64 = 3_600_000;
 
 /// Pause between two attempts to reach an abandoned replica. Each may delay repairs by some seconds.
 const ABANDONED_PAUSE: Duration = Duration::from_secs(20);
+
+/// Pause before the addresses are sent again, while a link is down. A machine that does not answer may delay
+/// repairs by some seconds each time.
+const ADDRESSES_PAUSE: Duration = Duration::from_secs(20);
 
 /// The recent restarts of replicas.
 #[derive(Default)]
@@ -128,6 +134,17 @@ impl Round<'_> {
             self.push(Step::Configure(uninformed));
         }
         self.introduce_members();
+        self.repeat_addresses();
+    }
+
+    /// A replica that learns of new members late takes their addresses from the order, which may be outdated.
+    fn repeat_addresses(&mut self) {
+        let links = BrokenLinks::among(self.replicas.iter().filter(|health| health.status().is_some()));
+        // The members may already use a successor, while the record has the address of the leaver.
+        let may_be_outdated = self.record.handover.as_ref().is_some_and(|it| it.role == Role::Successor);
+        if !may_be_outdated && !links.all().is_empty() && self.recurs(Condition::LinkDown, ADDRESSES_PAUSE) {
+            self.push(Step::SendAddresses);
+        }
     }
 
     /// The repairs that a long release cannot do without.

@@ -50,6 +50,8 @@ pub(super) enum Condition {
     DirectoryLost(ReplicaId),
     Dissents(ReplicaId),
     LacksShares,
+    /// Two replicas that answer have no link.
+    LinkDown,
     Votes(ReplicaId),
     Silent {
         replica: ReplicaId,
@@ -150,6 +152,15 @@ impl<'a> Round<'a> {
 
     pub(super) fn outlasts(&mut self, condition: Condition, timeout: Duration) -> bool {
         self.lasts(condition) >= Some(timeout)
+    }
+
+    /// Returns true after each `pause` for which a condition has held.
+    pub(super) fn recurs(&mut self, condition: Condition, pause: Duration) -> bool {
+        let is_due = self.outlasts(condition, pause);
+        if is_due {
+            self.memory.conditions.pop();
+        }
+        is_due
     }
 
     pub(super) fn signer(&self) -> Planned<(&'a IdentityKey, ServiceId)> {

@@ -109,7 +109,7 @@ impl Addresses {
         }
     }
 
-    /// Uses these addresses from now on, also after a restart.
+    /// Uses these addresses from now on, also after a restart. They replace those of an unconfirmed order.
     pub(crate) fn change(&self, addresses: &[String]) -> Result<(), BadAddresses> {
         let members = self.first().len();
         if addresses.len() != members {
@@ -117,6 +117,7 @@ impl Addresses {
         }
         let checked = addresses.iter().map(|address| Ok(address.parse::<Address>()?.to_string()));
         write(&self.dir, &checked.collect::<Result<Vec<String>, BadAddress>>()?)?;
+        self.guessed.write().unwrap_or_else(PoisonError::into_inner).clear();
         self.read();
         Ok(())
     }
@@ -149,7 +150,8 @@ impl Addresses {
             let file = self.dir.join(ADDRESSES_FILE);
             let given = files::read_json::<Vec<String>>(&file, BYTES_MAX).ok().flatten();
             let first = self.first();
-            let given = given.filter(|given| given.len() == first.len());
+            // The group may have grown without this replica. Members that stay keep their numbers.
+            let given = given.and_then(|given| Some(given.get(..first.len())?.to_vec()));
             let given = given.unwrap_or_else(|| first.into_iter().map(|first| first.address).collect());
             let is_new = *now != given;
             *now = given;
@@ -183,6 +185,8 @@ mod tests {
         assert_eq!(addresses.of(second), genesis.members[1].address);
         std::fs::write(dir.path().join(ADDRESSES_FILE), "[\"a:1\"]").unwrap();
         assert_eq!(addresses.of(second), genesis.members[1].address, "of another group");
+        write(dir.path(), &["v:1", "w:1", "x:1", "y:1", "z:1"].map(str::to_owned)).unwrap();
+        assert_eq!(addresses.of(second), "w:1", "of a group that has grown");
         write(dir.path(), &["a:1", "b:1", "c:1", "d:1"].map(str::to_owned)).unwrap();
         addresses.moved(second, &genesis.members[1].address).await;
         assert_eq!(addresses.of(second), "b:1");
@@ -203,6 +207,9 @@ mod tests {
         assert_eq!(open().of(second), "b:1", "after a restart");
         addresses.regroup(&own).unwrap();
         assert_eq!(addresses.of(second), "b:1");
+        addresses.regroup(&next).unwrap();
+        addresses.change(&["a:1", "successor:2", "c:1", "d:1"].map(str::to_owned)).unwrap();
+        assert_eq!(addresses.of(second), "successor:2", "it has moved since the order was signed");
         addresses.regroup(&KnownReplicas { is_guess: false, ..next }).unwrap();
         assert_eq!(open().of(second), "successor:1");
     }

@@ -9,6 +9,7 @@ use smr_wire::{ConfigurationNumber, ServiceId};
 use super::*;
 use crate::inventory::Inventory;
 use crate::inventory::diagnosis::tests::{four_with, gone as ended, gone_of, up};
+use crate::inventory::links::tests::without;
 use crate::inventory::problem::{NewIncarnation, Watch};
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::planner::step::Outcome;
@@ -176,6 +177,24 @@ fn a_replica_that_missed_the_list_of_clients_is_configured_once_it_answers() {
     };
     assert_eq!(decided(up(1)), [Repair::Configure { replica: ReplicaId(1) }]);
     assert_eq!(decided(ended(1)), [Repair::Restart { replica: ReplicaId(1) }]);
+}
+
+#[test]
+fn the_addresses_are_sent_again_while_running_replicas_lack_a_link() {
+    let sent_at = |replicas| {
+        let (facts, mut supervisor) = (seen(&blueprint("kv", 1), replicas), Supervisor::new());
+        // The first round records the replicas, and sends the addresses for that.
+        supervisor.decide(&facts, Duration::ZERO);
+        Vec::from_iter((1..50).filter(|now| {
+            supervisor.decide(&facts, Duration::from_secs(*now));
+            supervisor.steps.iter().any(|step| matches!(step, Step::SendAddresses))
+        }))
+    };
+    let mut replicas = without([&[], &[3], &[], &[]]);
+    assert_eq!(sent_at(replicas.clone()), [20, 41]);
+    replicas[3] = ended(3);
+    assert_eq!(sent_at(replicas), [0; 0], "no address leads to a replica that has ended");
+    assert_eq!(sent_at(without([&[]; 4])), [0; 0]);
 }
 
 #[test]
