@@ -238,8 +238,11 @@ up() {
     env -i PATH="$PATH" HOME="$DIR" setsid -f unshare --net --mount --pid --uts --ipc --fork --mount-proc \
         "$SELF" _hub "$DIR" </dev/null >"$DIR/log/hub" 2>&1
     for k in $(seq 100); do [[ -e $DIR/pid/etcd ]] || sleep 0.2; done
-    await "the API server" inside kubectl get --raw /readyz
-    storage | inside kubectl create -f - >/dev/null
+    # The hub starts the scheduler once the API server is ready.
+    await "the API server" test -e "$DIR/pid/kube-scheduler"
+    # All other parts start now, so on a slow machine a request may time out.
+    storage >"$DIR/storage.yaml"
+    await "the volumes" inside kubectl apply --server-side -f "$DIR/storage.yaml"
     for k in $(seq "$NODES"); do
         await "node$k" inside kubectl wait "node/node$k" --for=condition=Ready --timeout=30s
     done
@@ -328,7 +331,8 @@ hub() {
         --service-account-key-file "$pki/accounts.crt" --service-account-signing-key-file "$pki/accounts.key" \
         --kubelet-client-certificate "$pki/admin.crt" --kubelet-client-key "$pki/admin.key" \
         --kubelet-preferred-address-types InternalIP
-    until kubectl --kubeconfig "$DIR/kubeconfig" get --raw /readyz >/dev/null 2>&1; do sleep 1; done
+    # On an emulated core, each start of kubectl takes seconds that the API server needs.
+    until nice -n 19 kubectl --kubeconfig "$DIR/kubeconfig" get --raw /readyz >/dev/null 2>&1; do sleep 1; done
     keep kube-controller-manager kube-controller-manager --kubeconfig "$DIR/kubeconfig" --leader-elect=false \
         --secure-port 0 --root-ca-file "$pki/ca.crt" --service-account-private-key-file "$pki/accounts.key" \
         --flex-volume-plugin-dir /run/flex
