@@ -142,7 +142,7 @@ impl Round<'_> {
         let links = BrokenLinks::among(self.replicas.iter().filter(|health| health.status().is_some()));
         // The members may already use a successor, while the record has the address of the leaver.
         let may_be_outdated = self.record.handover.as_ref().is_some_and(|it| it.role == Role::Successor);
-        if !may_be_outdated && !links.all().is_empty() && self.recurs(Condition::LinkDown, ADDRESSES_PAUSE) {
+        if !may_be_outdated && !links.all().is_empty() && self.recurs(&Condition::LinkDown, ADDRESSES_PAUSE) {
             self.push(Step::SendAddresses);
         }
     }

@@ -155,10 +155,10 @@ impl<'a> Round<'a> {
     }
 
     /// Returns true after each `pause` for which a condition has held.
-    pub(super) fn recurs(&mut self, condition: Condition, pause: Duration) -> bool {
-        let is_due = self.outlasts(condition, pause);
+    pub(super) fn recurs(&mut self, condition: &Condition, pause: Duration) -> bool {
+        let is_due = self.outlasts(condition.clone(), pause);
         if is_due {
-            self.memory.conditions.pop();
+            self.memory.conditions.retain(|(noted, _)| noted != condition);
         }
         is_due
     }

@@ -18,6 +18,7 @@ use crate::provider::Handle;
 use crate::provider::Spot;
 use crate::provider::machine::{Seen, Store};
 use crate::state::Wanted;
+use crate::state::handover::Handover;
 use crate::state::record::{Record, ReplicaRecord};
 use crate::state::service::tests::blueprint;
 
@@ -181,8 +182,11 @@ fn a_replica_that_missed_the_list_of_clients_is_configured_once_it_answers() {
 
 #[test]
 fn the_addresses_are_sent_again_while_running_replicas_lack_a_link() {
-    let sent_at = |replicas| {
-        let (facts, mut supervisor) = (seen(&blueprint("kv", 1), replicas), Supervisor::new());
+    let sent_during = |role: Option<Role>, replicas| {
+        let (mut facts, mut supervisor) = (seen(&blueprint("kv", 1), replicas), Supervisor::new());
+        let (replica, partner) = (ReplicaId(0), supervisor.replicas[0].clone());
+        facts.record.handover =
+            role.map(|role| Handover { replica, partner, role, place: None, signed_for: None });
         // The first round records the replicas, and sends the addresses for that.
         supervisor.decide(&facts, Duration::ZERO);
         Vec::from_iter((1..50).filter(|now| {
@@ -190,8 +194,11 @@ fn the_addresses_are_sent_again_while_running_replicas_lack_a_link() {
             supervisor.steps.iter().any(|step| matches!(step, Step::SendAddresses))
         }))
     };
+    let sent_at = |replicas| sent_during(None, replicas);
     let mut replicas = without([&[], &[3], &[], &[]]);
     assert_eq!(sent_at(replicas.clone()), [20, 41]);
+    assert_eq!(sent_during(Some(Role::Leaver), replicas.clone()), [20, 41]);
+    assert_eq!(sent_during(Some(Role::Successor), replicas.clone()), [0; 0], "the record may be outdated");
     replicas[3] = ended(3);
     assert_eq!(sent_at(replicas), [0; 0], "no address leads to a replica that has ended");
     assert_eq!(sent_at(without([&[]; 4])), [0; 0]);
