@@ -1,4 +1,5 @@
 mod ahead;
+mod forged;
 
 use std::sync::Arc;
 
