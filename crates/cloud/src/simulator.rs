@@ -183,9 +183,8 @@ fn run_all(seeds: impl Iterator<Item = u64>) {
     if let Ok(seed) = std::env::var("SEED") {
         return run(seed.parse().expect("SEED is a number"), true);
     }
-    let failed = Vec::from_iter(
-        seeds.filter(|seed| std::panic::catch_unwind(|| run(*seed, false)).is_err()).take(FAILURES_MAX),
-    );
+    let failing = seeds.filter(|seed| std::panic::catch_unwind(|| run(*seed, false)).is_err());
+    let failed = Vec::from_iter(failing.take(FAILURES_MAX).inspect(|seed| eprintln!("seed {seed} fails")));
     let tests = "--lib simulator:: -- --include-ignored --skip extended_ --nocapture";
     assert!(
         failed.is_empty(),
