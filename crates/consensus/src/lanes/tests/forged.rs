@@ -122,7 +122,7 @@ fn a_vote_counts_only_for_the_batch_of_the_beginning_or_of_the_proposer() {
     };
     assert!(is_right(1, named, Ground::Recovered) && is_right(1, later, proposed(1, 1, later)));
     assert!(!is_right(1, item(1, b"b"), Ground::Recovered) && !is_right(1, later, Ground::Recovered));
-    assert!(!is_right(1, named, proposed(1, 1, named)), "nobody proposes in the slots of the beginning");
+    assert!(!is_right(1, named, proposed(1, 1, named)), "the new view has already fixed this slot");
     assert!(!is_right(1, later, proposed(2, 1, later)), "it is not the proposer");
     assert!(!is_right(1, later, proposed(1, 0, later)), "the proposal is of another view");
     assert!(!is_right(1, later, proposed(1, 1, item(2, b"c"))), "the proposal is for another batch");
