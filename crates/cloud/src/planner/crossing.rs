@@ -107,14 +107,24 @@ impl Round<'_> {
 
     /// The next replica of this machine that does not listen as its place requires.
     fn at_old_address(&self, change: &Change) -> Option<ReplicaId> {
-        let is_due = |replica: &ReplicaId| {
-            let place = self.record.blueprint.place_of(replica.index());
-            let address = self.inventory.machines[replica.index()].current().map(|it| &it.replica.address);
-            let listens_openly = address.and_then(|it| split(it)).map(|(host, _)| !host.is_loopback());
-            change.crosses && is_local(place) && listens_openly == Some(!is_open(place))
-        };
-        // A replica that does not run takes the address when it starts.
-        self.those(|health| !health.has_ended()).into_iter().find(is_due)
+        self.running_here(change).find(|replica| {
+            self.listens_openly(*replica) == Some(!is_open(self.record.blueprint.place_of(replica.index())))
+        })
+    }
+
+    /// The replicas that may have to restart. One that does not run takes the address when it starts.
+    fn running_here(&self, change: &Change) -> impl Iterator<Item = ReplicaId> {
+        let running = self.those(|health| change.crosses && !health.has_ended());
+        running.into_iter().filter(|replica| is_local(self.record.blueprint.place_of(replica.index())))
+    }
+
+    /// Whether other machines reach a replica. `None` while its address is unknown.
+    fn listens_openly(&self, replica: ReplicaId) -> Option<bool> {
+        let published = self.inventory.machines[replica.index()].current().map(|file| &file.replica);
+        // A replica whose file is lost answers at the address in the record.
+        let kept = self.replicas[replica.index()].status().and(self.record.replicas.get(replica.index()));
+        let (host, _) = split(&published.or_else(|| kept?.public.as_ref())?.address)?;
+        Some(!host.is_loopback())
     }
 
     fn restart_at_new_address(&mut self, due: Option<ReplicaId>) -> Planned {
@@ -128,18 +138,73 @@ impl Round<'_> {
     pub(super) fn end_crossing(&mut self, change: &Change) -> Planned {
         self.record.blueprint.places.clone_from(&change.blueprint.places);
         self.record.blueprint.spread.clone_from(&change.blueprint.spread);
-        self.restart_at_new_address(self.at_old_address(change))
+        self.restart_at_new_address(self.at_old_address(change))?;
+        // A replica that is still starting may have read the old address. No planner checks that later.
+        let mut members = self.running_here(change).filter(|replica| self.is_member(*replica));
+        let unknown = members.find(|replica| self.listens_openly(*replica).is_none());
+        unknown.map_or(Ok(()), |replica| Err(Wait::Readdressed { replica }.into()))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use smr_wire::Timestamp;
+
     use super::*;
+    use crate::inventory::Inventory;
+    use crate::inventory::diagnosis::tests::{gone, up};
+    use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
     use crate::planner::drain::tests::at_places;
+    use crate::planner::repair::tests::{machine, public};
+    use crate::planner::round::{Halt, Memory};
+    use crate::planner::step::{Action, Step};
     use crate::planner::wish::{Wish, change_plan};
+    use crate::planner::{Goal, Now};
+    use crate::provider::machine::Seen;
     use crate::provider::process::no_process;
+    use crate::state::Wanted;
     use crate::state::record::ReplicaRecord;
     use crate::state::service::tests::blueprint;
+
+    /// The end of a move back to this machine. Only replica 3 was last known to listen openly.
+    fn end_of_return(health: ReplicaHealth, seen: Seen) -> (Option<Wait>, Vec<Step>) {
+        let kept = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
+        let mut record = Record { replicas: vec![kept; 4], ..Record::new(blueprint("kv", 1)) };
+        record.replicas[3].public.as_mut().unwrap().address = "10.0.0.1:1".to_owned();
+        let change = Change { crosses: true, ..Change::to(blueprint("kv", 1)) };
+        let inventory = Inventory {
+            replicas: (0..3).map(up).chain([health]).collect(),
+            machines: (0..3).map(|_| machine(0, None)).chain([seen]).collect(),
+            ..Inventory::default()
+        };
+        let wanted =
+            Wanted { record, genesis: None, runs: None, last_order: None, signer: None, next_signer: None };
+        let (now, mut memory) = (Now { clock: Timestamp(0), elapsed: Duration::ZERO }, Memory::default());
+        let mut round = Round::new(&wanted, &inventory, now, &mut memory, &Goal::Supervise);
+        let wait = round.end_crossing(&change).err().map(|halt| match halt {
+            Halt::Wait(wait) => wait,
+            Halt::Fail(error) => panic!("{error}"),
+        });
+        (wait, round.steps)
+    }
+
+    #[test]
+    fn a_return_ends_only_when_no_replica_can_be_open_to_the_network() {
+        let replica = ReplicaId(3);
+        let (waits, starting) =
+            (Some(Wait::Readdressed { replica }), Seen { is_current: false, ..machine(0, None) });
+        let silent =
+            ReplicaHealth::new(replica, ReplicaState::Down { reason: String::new(), is_away: false });
+        assert_eq!(end_of_return(silent, starting), (waits.clone(), Vec::new()));
+
+        let (wait, steps) = end_of_return(up(3), Seen { public: None, ..machine(0, None) });
+        assert!(wait == waits && steps.contains(&Step::Replica(replica, Action::Stop)), "{wait:?} {steps:?}");
+
+        assert_eq!(end_of_return(up(3), machine(0, None)), (None, Vec::new()));
+        assert_eq!(end_of_return(gone(3), Seen::out_of_reach()), (None, Vec::new()));
+    }
 
     #[test]
     fn a_move_that_is_withdrawn_before_it_began_leaves_no_place_behind() {
