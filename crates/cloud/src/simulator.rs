@@ -230,6 +230,12 @@ fn a_first_start_a_restore_and_a_rescue_finish_after_a_kill_before_every_step() 
 }
 
 #[test]
+#[ignore = "takes seconds; .ci/run runs it"]
+fn seeds_with_rare_interleavings_reach_the_wanted_state() {
+    run_all([3402, 6314, 6780, FIRST_SEED_WITH_PLACES + 1230].into_iter());
+}
+
+#[test]
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_ten_thousand_seeds_with_a_kill_before_every_step() {
     std::thread::scope(|scope| {

@@ -15,9 +15,10 @@ use crate::inventory::{Detail, Partner};
 use crate::planner::Goal;
 use crate::planner::step::PartnerAction;
 use crate::planner::wish::Wish;
-use crate::provider::machine::Seen;
+use crate::provider::machine::{Location, Seen};
 use crate::provider::process::no_process;
 use crate::state::error::DeployError;
+use crate::state::handover::Handover;
 use crate::state::record::Record;
 
 impl World {
@@ -52,10 +53,17 @@ impl World {
     }
 
     pub(super) fn look_at_partner(&mut self, record: &Record, detail: Detail) -> Option<Partner> {
-        let replica = record.handover.as_ref()?.replica;
-        let gone = ReplicaHealth::new(replica, ReplicaState::Down { reason: String::new(), is_away: true });
+        let Handover { replica, ref partner, .. } = *record.handover.as_ref()?;
         let seen = self.at_partner(record, |world| world.look(replica, &record.swapped(), detail));
-        let (health, machine) = seen.unwrap_or((gone, Seen::out_of_reach()));
+        let (health, machine) = seen.unwrap_or_else(|| {
+            // A place reports that an erased replica has ended. No place is asked about an unfinished start.
+            let erased = Seen { location: Location::Ended, has_genesis: false, ..Seen::out_of_reach() };
+            let (state, machine) = match partner.public {
+                Some(_) => (ReplicaState::Ended { last: None }, erased),
+                None => (ReplicaState::Down { reason: String::new(), is_away: true }, Seen::out_of_reach()),
+            };
+            (ReplicaHealth::new(replica, state), machine)
+        });
         Some(Partner { health, machine })
     }
 
