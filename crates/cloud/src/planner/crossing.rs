@@ -129,6 +129,11 @@ impl Round<'_> {
 
     fn restart_at_new_address(&mut self, due: Option<ReplicaId>) -> Planned {
         let Some(replica) = due else { return Ok(()) };
+        // A member that has lost its directory cannot start again.
+        if self.is_member(replica) && !self.inventory.machines[replica.index()].has_genesis {
+            self.record.change.iter_mut().for_each(|change| change.replaced.extend([replica]));
+            return Err(Wait::Performed.into());
+        }
         self.take_away(replica, Absence::Restart)?;
         self.record.change.iter_mut().for_each(|change| change.waits = None);
         Err(Wait::Readdressed { replica }.into())
@@ -169,11 +174,13 @@ mod tests {
     use crate::state::service::tests::blueprint;
 
     /// The end of a move back to this machine. Only replica 3 was last known to listen openly.
-    fn end_of_return(health: ReplicaHealth, seen: Seen) -> (Option<Wait>, Vec<Step>) {
+    /// Returns the wait, the steps, and whether that replica is to be replaced.
+    fn end_of_return(health: ReplicaHealth, seen: Seen) -> (Option<Wait>, Vec<Step>, bool) {
         let kept = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
         let mut record = Record { replicas: vec![kept; 4], ..Record::new(blueprint("kv", 1)) };
         record.replicas[3].public.as_mut().unwrap().address = "10.0.0.1:1".to_owned();
         let change = Change { crosses: true, ..Change::to(blueprint("kv", 1)) };
+        record.change = Some(change.clone());
         let inventory = Inventory {
             replicas: (0..3).map(up).chain([health]).collect(),
             machines: (0..3).map(|_| machine(0, None)).chain([seen]).collect(),
@@ -187,7 +194,7 @@ mod tests {
             Halt::Wait(wait) => wait,
             Halt::Fail(error) => panic!("{error}"),
         });
-        (wait, round.steps)
+        (wait, round.steps, round.record.change.is_some_and(|it| it.replaced.contains(&ReplicaId(3))))
     }
 
     #[test]
@@ -197,13 +204,15 @@ mod tests {
             (Some(Wait::Readdressed { replica }), Seen { is_current: false, ..machine(0, None) });
         let silent =
             ReplicaHealth::new(replica, ReplicaState::Down { reason: String::new(), is_away: false });
-        assert_eq!(end_of_return(silent, starting), (waits.clone(), Vec::new()));
+        assert_eq!(end_of_return(silent, starting), (waits.clone(), Vec::new(), false));
 
-        let (wait, steps) = end_of_return(up(3), Seen { public: None, ..machine(0, None) });
+        let without_file = |has_genesis| Seen { public: None, has_genesis, ..machine(0, None) };
+        assert_eq!(end_of_return(up(3), without_file(false)), (Some(Wait::Performed), Vec::new(), true));
+        let (wait, steps, _) = end_of_return(up(3), without_file(true));
         assert!(wait == waits && steps.contains(&Step::Replica(replica, Action::Stop)), "{wait:?} {steps:?}");
 
-        assert_eq!(end_of_return(up(3), machine(0, None)), (None, Vec::new()));
-        assert_eq!(end_of_return(gone(3), Seen::out_of_reach()), (None, Vec::new()));
+        assert_eq!(end_of_return(up(3), machine(0, None)), (None, Vec::new(), false));
+        assert_eq!(end_of_return(gone(3), Seen::out_of_reach()), (None, Vec::new(), false));
     }
 
     #[test]
