@@ -94,6 +94,12 @@ fn a_correct_program_gets_no_fault_whatever_faulty_replicas_do() {
 }
 
 #[test]
+fn a_first_member_without_a_snapshot_resumes_although_the_others_have_changed_the_protocol() {
+    let campaign = Campaign::new(Pbft, 1, None).on_disk().confirming();
+    campaign.run_until(780, u64::MAX, Trace::off()).0.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[test]
 #[ignore = "takes minutes; .ci/full runs it"]
 fn extended_mistakes() {
     let (seeds, trace) = seeds(5000);

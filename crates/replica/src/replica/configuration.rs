@@ -420,8 +420,9 @@ mod tests {
     use crate::state::configuration::tests::{at, readmission};
     use crate::state::system::SystemState;
     use smr_consensus::checkpoint::Checkpoint;
+    use smr_consensus::quorum::{Ballot, Phase, QuorumCertificate};
     use smr_consensus::sync::SyncMessage;
-    use smr_consensus::{Entry, EntryBody, ProtocolName, pbft};
+    use smr_consensus::{Batch, Entry, EntryBody, ProtocolName, Record, Written, pbft};
     use smr_crypto::{Digest, Verifier};
     use smr_wire::{Call, Request, Timestamp, View};
 
@@ -587,6 +588,34 @@ mod tests {
         assert!(!certifiers(&replica));
         replica.on_reconfigured(Box::new(begun));
         assert!(certifiers(&replica), "they certified the state with which its configuration began");
+    }
+
+    #[test]
+    fn a_first_member_without_a_snapshot_keeps_its_log_whatever_protocol_follows() {
+        let (genesis, first) = (Arc::new(genesis(ProtocolName::Pbft, 1)), ConfigurationNumber(0));
+        let mut next = Configuration::first(&genesis).membership();
+        let before = next.voters();
+        next.protocol = ProtocolName::Paxos;
+        let (slot, batch) = (Slot(1), Batch::nil());
+        let ballot = Ballot { phase: Phase::Commit, view: View(0), slot, digest: batch.digest() };
+        let proof = QuorumCertificate { ballot, votes: Vec::new() }.into();
+        let decided =
+            Written { configuration: first, record: Record::Decided { slot, proof, batch: Some(batch) } };
+        for ended in [first, first.next()] {
+            let order =
+                Reconfiguration::sign(&key(99), genesis.service(), ended, before.clone(), next.clone());
+            let found = crate::Found {
+                records: vec![decided.clone()],
+                order: Some(Box::new(order)),
+                ..Default::default()
+            };
+            let (incarnation, verifier) = (genesis.members[2].incarnation, Arc::new(Verifier::new(8)));
+            let replica =
+                Replica::resume(genesis.clone(), ReplicaId(2), secrets(2), incarnation, verifier, found);
+            let replica = replica.expect("its disk is whole");
+            assert_eq!((replica.group().model, replica.status().decided), (FaultModel::Byzantine, slot));
+            assert!(replica.votes() && replica.transition.fetches());
+        }
     }
 
     #[test]

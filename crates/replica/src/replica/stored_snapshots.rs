@@ -103,8 +103,8 @@ impl Replica {
         // The checkpoint names the members, but the first group may be too small for this replica.
         let order = order.filter(|_| checkpoint.is_none() || !genesis.group().contains(me));
         let mut replica = match order {
-            // The order may wait for this replica. As a new member, it would not learn that it lags.
-            Some(order) if lags_in_first_group(&genesis, &secrets, &records, &order) => {
+            // Only the first group can read its records, and the order may wait for this replica.
+            Some(order) if lags_in_first_group(&genesis, &secrets, &records) => {
                 let mut replica = Replica::new(genesis, me, secrets, incarnations, verifier);
                 replica.transition.follow(order);
                 replica
@@ -363,15 +363,9 @@ impl Replica {
     }
 }
 
-/// Whether a member of the first configuration has its log from there, and `order` ends a later one.
-fn lags_in_first_group(
-    genesis: &Genesis,
-    secrets: &Secrets,
-    records: &[Written],
-    order: &Reconfiguration,
-) -> bool {
+/// Whether a member of the first configuration has its log from there, and none from a later one.
+fn lags_in_first_group(genesis: &Genesis, secrets: &Secrets, records: &[Written]) -> bool {
     let first = genesis.group();
     first.keys.contains(&secrets.identity.public())
         && records.iter().map(|written| written.configuration).max() == Some(first.configuration)
-        && order.configuration > first.configuration
 }
