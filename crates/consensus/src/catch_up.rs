@@ -55,14 +55,18 @@ impl CatchUp {
         }
     }
 
+    /// Notes that a snapshot has brought the prefix to `slot`. The last peer is then asked at once, since busy
+    /// peers may prune the following decisions within a period.
+    pub fn installed(&mut self, slot: Slot) {
+        (self.asked, self.learned) = (self.last_asked, Some(slot));
+        self.asked_since.extend(self.asked);
+    }
+
     /// Returns the peer to ask for more; called when the prefix may have moved. It is the same peer again,
-    /// once the prefix contains its whole last answer. If the answer did not help, the next period brings
-    /// another peer.
+    /// once the prefix contains its whole last answer. A busy peer is far beyond the position that it has
+    /// reported, so that does not count. If the answer did not help, the next period brings another peer.
     pub fn next_query(&mut self, decided: Slot) -> Option<ReplicaId> {
-        let peer = self.asked.filter(|_| self.learned.is_some_and(|learned| learned <= decided))?;
-        self.learned = None;
-        self.asked = self.heard.get(&peer).filter(|theirs| **theirs > decided).map(|_| peer);
-        self.asked
+        self.learned.take_if(|learned| *learned <= decided).and(self.asked)
     }
 
     /// Whether `peer` was asked since this replica began to lag.
@@ -124,7 +128,17 @@ mod tests {
         assert_eq!(catch_up.next_query(Slot(4)), Some(ReplicaId(1)));
         assert_eq!(catch_up.next_query(Slot(4)), None, "the peer has not answered again");
         catch_up.learned(ReplicaId(1), Slot(10));
-        assert_eq!(catch_up.next_query(Slot(10)), None, "there is no more");
+        assert_eq!(catch_up.next_query(Slot(10)), Some(ReplicaId(1)), "it may have moved on");
+        assert_eq!(catch_up.next_query(Slot(11)), None, "there is no more");
+    }
+
+    #[test]
+    fn the_decisions_after_a_snapshot_are_requested_within_the_period() {
+        let mut catch_up = CatchUp::default();
+        catch_up.heard(ReplicaId(1), Slot(100));
+        assert_eq!(catch_up.tick(Slot(0), 2, false), Some(ReplicaId(1)));
+        catch_up.installed(Slot(128));
+        assert_eq!([(); 2].map(|()| catch_up.next_query(Slot(128))), [Some(ReplicaId(1)), None]);
     }
 
     #[test]

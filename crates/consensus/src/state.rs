@@ -265,6 +265,7 @@ impl<E: VotingEngine> EngineState<E> {
     fn on_installed(&mut self, certificate: CheckpointCertificate) {
         if self.ledger.install(certificate) {
             self.pool.reset();
+            self.catch_up.installed(self.decided());
         }
     }
 
