@@ -55,8 +55,8 @@ impl CatchUp {
         }
     }
 
-    /// Notes that a snapshot has brought the prefix to `slot`. The last peer is then asked at once, since busy
-    /// peers may prune the following decisions within a period.
+    /// Notes that a snapshot has brought the prefix to `slot`. The last peer is then asked at once, since
+    /// busy peers may prune the following decisions within a period.
     pub fn installed(&mut self, slot: Slot) {
         (self.asked, self.learned) = (self.last_asked, Some(slot));
         self.asked_since.extend(self.asked);
