@@ -63,8 +63,8 @@ impl CatchUp {
     }
 
     /// Returns the peer to ask for more; called when the prefix may have moved. It is the same peer again,
-    /// once the prefix contains its whole last answer. A busy peer is far beyond the position that it has
-    /// reported, so that does not count. If the answer did not help, the next period brings another peer.
+    /// once the prefix contains its whole last answer: a busy peer has decided more than it last reported.
+    /// If the answer did not help, the next period brings another peer.
     pub fn next_query(&mut self, decided: Slot) -> Option<ReplicaId> {
         self.learned.take_if(|learned| *learned <= decided).and(self.asked)
     }

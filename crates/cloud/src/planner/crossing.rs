@@ -144,7 +144,7 @@ impl Round<'_> {
         self.record.blueprint.places.clone_from(&change.blueprint.places);
         self.record.blueprint.spread.clone_from(&change.blueprint.spread);
         self.restart_at_new_address(self.at_old_address(change))?;
-        // A replica that is still starting may have read the old address. No planner checks that later.
+        // A replica that is starting may still take the old address, and only this change corrects that.
         let mut members = self.running_here(change).filter(|replica| self.is_member(*replica));
         let unknown = members.find(|replica| self.listens_openly(*replica).is_none());
         unknown.map_or(Ok(()), |replica| Err(Wait::Readdressed { replica }.into()))

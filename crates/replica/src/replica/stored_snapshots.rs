@@ -103,7 +103,7 @@ impl Replica {
         // The checkpoint names the members, but the first group may be too small for this replica.
         let order = order.filter(|_| checkpoint.is_none() || !genesis.group().contains(me));
         let mut replica = match order {
-            // Only the first group can read its records, and the order may wait for this replica.
+            // The next protocol could not read its records, and the order may wait for its vote.
             Some(order) if lags_in_first_group(&genesis, &secrets, &records) => {
                 let mut replica = Replica::new(genesis, me, secrets, incarnations, verifier);
                 replica.transition.follow(order);
