@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::processes::deployed::{Deployed, Kind, PAXOS, PBFT, is_stopped, signal};
-use crate::processes::until;
+use crate::processes::deployed::{Deployed, Kind, PAXOS, PBFT, signal};
 
 /// Enough records for several slots, but few enough to load quickly.
 const WORKLOAD: &str =
@@ -64,7 +63,6 @@ async fn ended_without(deployed: &Deployed, stopped: usize) -> Ended {
         signal(*pid, Signal::STOP);
     }
     let began = Instant::now();
-    until("they stand still", || pids.iter().all(|pid| is_stopped(*pid))).await;
     let ended = bench.end();
     let by_themselves = Duration::from_millis(smr_client::Config::default().deadline_ms);
     let took = began.elapsed();

@@ -245,13 +245,15 @@ impl Drop for Deployed {
     }
 }
 
+/// Waits for the effect of `STOP`. On a busy machine, the other threads still work until one has taken it.
 pub(crate) fn signal(pid: u32, signal: Signal) {
-    let pid = Pid::from_raw(i32::try_from(pid).expect("small")).expect("a process's number");
-    kill_process(pid, signal).expect("an own process takes signals");
-}
-
-pub(crate) fn is_stopped(pid: u32) -> bool {
-    proc_field(pid, "State").is_some_and(|state| state.starts_with('T'))
+    let process = Pid::from_raw(i32::try_from(pid).expect("small")).expect("a process's number");
+    kill_process(process, signal).expect("an own process takes signals");
+    let began = Instant::now();
+    while signal == Signal::STOP && !proc_field(pid, "State").expect("a process").starts_with('T') {
+        assert!(began.elapsed() < DEADLINE, "process {pid} does not stop");
+        std::thread::sleep(POLL);
+    }
 }
 
 /// The first thread becomes a zombie while others may still hold the files of the process.

@@ -8,9 +8,7 @@ use std::time::Instant;
 use rustix::process::Signal;
 
 use crate::processes::clients::Clients;
-use crate::processes::deployed::{
-    Deployed, EBAWA, Kind, MENCIUS, MINBFT, PAXOS, PBFT, is_stopped, resident_kib, signal,
-};
+use crate::processes::deployed::{Deployed, EBAWA, Kind, MENCIUS, MINBFT, PAXOS, PBFT, resident_kib, signal};
 use crate::processes::until;
 
 /// Default number of commands that the others answer meanwhile. They cover several checkpoints.
@@ -32,7 +30,6 @@ async fn comes_back(kind: Kind) {
     let pids: Vec<u32> = (0..kind.replicas).map(|replica| deployed.pid(replica)).collect();
     let before: Vec<u64> = pids.iter().map(|pid| resident_kib(*pid)).collect();
     signal(pids[frozen], Signal::STOP);
-    until("it stands still", || is_stopped(pids[frozen])).await;
     let began = Instant::now();
     clients.answered(commands).await;
     let answered_in = began.elapsed();

@@ -33,7 +33,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
 use crate::processes::deadlines::bank;
-use crate::processes::deployed::{Deployed, PAXOS, PBFT, is_stopped, signal};
+use crate::processes::deployed::{Deployed, PAXOS, PBFT, signal};
 use crate::processes::{DEADLINE, POLL, until};
 
 type Headers = &'static [(&'static str, &'static str)];
@@ -240,7 +240,6 @@ async fn a_repeat_after_an_unknown_outcome_keeps_the_number_of_the_command() {
     assert_eq!(gateway.ask(&[], "balance ann").await, "0");
     let replicas: Vec<u32> = (0..deployed.kind.replicas).map(|replica| deployed.pid(replica)).collect();
     replicas.iter().for_each(|pid| signal(*pid, Signal::STOP));
-    until("all replicas stand", || replicas.iter().all(|pid| is_stopped(*pid))).await;
     let deposit = json!({"command": "deposit ann 5", "deadline_ms": 300});
     let unanswered = [gateway.call(KEY, deposit.clone()).await, gateway.call(KEY, deposit).await];
     replicas.iter().for_each(|pid| signal(*pid, Signal::CONT));

@@ -1,6 +1,9 @@
 package tools
 
 import (
+	"fmt"
+	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -74,8 +77,16 @@ func putWithLease(t *testing.T, client *clientv3.Client, key string, ttl time.Du
 	return lease.ID
 }
 
+// signal waits for the effect of SIGSTOP. On a busy machine, the other threads still vote until one has taken it.
 func signal(t *testing.T, pids []int, signal syscall.Signal) {
 	for _, pid := range pids {
 		store.Check(t, syscall.Kill(pid, signal))
+		if signal == syscall.SIGSTOP {
+			store.Until(t, "the process has stopped", func() bool {
+				status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+				store.Check(t, err)
+				return strings.Contains(string(status), "\nState:\tT")
+			})
+		}
 	}
 }

@@ -91,7 +91,6 @@ async fn a_repeat_in_either_spelling_runs_only_if_a_restore_has_lost_its_write()
     let pids = [0, 1, 2].map(|replica| deployed.pid(replica));
     let signal_all = |which| pids.into_iter().for_each(|pid| signal(pid, which));
     signal_all(Signal::STOP);
-    until("the replicas are frozen", || pids.into_iter().all(is_stopped)).await;
     let outlasts = tokio::spawn(other.ask(&[("idempotency-key", "late")], "cas late (none) 1"));
     other.reports("calls", 1).await;
     signal_all(Signal::KILL);
