@@ -195,6 +195,18 @@ fn commands_precede_the_timers_behind_one_that_has_hung() {
 }
 
 #[test]
+fn no_task_of_timers_stays_behind_a_postponed_timer() {
+    let mut log = Log::new(ProtocolName::Minbft);
+    log.state.push(Work::Timers { budget: 16, parked: Vec::new() });
+    for tasks in [16, 16, 16, 1] {
+        (0..2).for_each(|_| drop(log.admit(&[])));
+        assert!(log.aborts(&[0, 1], &log.timed_out()));
+        assert_eq!(log.state.carried().count(), tasks);
+    }
+    assert!(log.state.carried().all(Work::keeps_its_place));
+}
+
+#[test]
 fn a_command_waits_for_only_one_attempt_of_another() {
     let mut log = Log::new(ProtocolName::Minbft);
     log.admit(&["put a"]);

@@ -55,12 +55,12 @@ impl Confirmation {
             // A further attempt would get no more time than this one.
             let is_last = finding == Finding::Nothing && self.failures == FAILURES_MAX;
             self.failures = FAILURES_MAX.min(self.failures + u8::from(finding == Finding::Nothing));
-            open.count_attempt(woken, is_last);
+            self.count_attempt(woken, is_last);
             return self.defer(&[]);
         };
         // The task may only have woken commands that fail on different replicas.
         if common.suspects.is_empty() && !woken.is_empty() {
-            return open.count_attempt(woken, false);
+            return self.count_attempt(woken, false);
         }
         let (mistake, slot) = (common.mistake, open.slot);
         let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
@@ -87,16 +87,15 @@ impl Confirmation {
             self.faults.pop_front();
         }
     }
-}
 
-impl Open {
     /// After the last attempt, the `woken` suspects are refused too. They would fail each task that wakes
     /// them.
     fn count_attempt(&mut self, woken: BTreeSet<Place>, is_last: bool) {
-        if self.started.has_several() {
-            return self.isolate(|_| true);
+        let open = self.open.front_mut().expect("doubts count only for an open slot");
+        if open.started.has_several() {
+            return open.isolate(|_| true);
         }
-        let Some(task) = self.started.tasks.first_mut() else {
+        let Some(task) = open.started.tasks.first_mut() else {
             return;
         };
         // A client can repeat a command, but a release would be cancelled.
@@ -104,12 +103,30 @@ impl Open {
         let before = if is_last { task.attempts.max(ATTEMPTS_MAX - 1) } else { task.attempts };
         (task.is_alone, task.attempts) = (true, before.saturating_add(1));
         if task.attempts == ATTEMPTS_MAX {
-            let why = format!("{TRY_LATER}{UNCONFIRMED}");
-            self.started.stops.extend(woken.into_iter().map(|place| Stop { place, why: why.clone() }));
-            self.refuse(0, None, None, why);
+            let (why, is_timer) = (format!("{TRY_LATER}{UNCONFIRMED}"), task.work.is_timers());
+            open.started.stops.extend(woken.into_iter().map(|place| Stop { place, why: why.clone() }));
+            open.refuse(0, None, None, why);
+            if is_timer {
+                self.drop_later_timers();
+            }
         }
     }
 
+    /// They stay due, and get a task behind the waiting commands. Their present tasks could outlast a
+    /// postponement, so that the same timers would fail in each of them. A verdict on a later timer needs the
+    /// tasks before it, so then all stay.
+    fn drop_later_timers(&mut self) {
+        let mut later = self.open.iter().skip(1).flat_map(|open| &open.started.tasks).chain(&self.queue);
+        if later.any(|task| task.work.is_timers() && task.work.keeps_its_place()) {
+            return;
+        }
+        let is_other = |task: &Task| !task.work.is_timers();
+        self.open.iter_mut().skip(1).for_each(|open| open.started.tasks.retain(is_other));
+        self.queue.retain(is_other);
+    }
+}
+
+impl Open {
     /// Stops the culprit, and returns its call and entries as far as they are known. `None` if suspects have
     /// to run alone first: one of them may only have read from another, or waited for it.
     fn blame(
