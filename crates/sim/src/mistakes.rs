@@ -7,6 +7,7 @@
 
 mod advice;
 
+use smr_replica::vitals::RiskKind;
 use smr_replica::{Phase, Status};
 use smr_wire::Slot;
 
@@ -66,7 +67,14 @@ impl Mistakes {
             Ok(begun) => begun,
             Err(failure) => return (Err(failure), Trace::off()),
         };
-        let mut run = Run { world, cure: None, adopted_after: None, binding_from: 0, inherited: Vec::new() };
+        let mut run = Run {
+            world,
+            cure: None,
+            adopted_after: None,
+            source: None,
+            binding_from: 0,
+            inherited: Vec::new(),
+        };
         let result = caught(|| run.make_mistakes(seed, heal_us).and_then(|()| run.finish())).map(|()| {
             let culprits = run.world.status(run.world.foremost()).program_faults.len();
             Ending { cure: run.cure, aborts: run.world.observer().aborted(), culprits }
@@ -81,6 +89,8 @@ struct Run {
     cure: Option<Cure>,
     /// The stable checkpoint at the time of the last adoption.
     adopted_after: Option<Slot>,
+    /// That of the last adoption, until the administrator has looked for quarantines.
+    source: Option<usize>,
     /// The first command after the last cure. The administrator has accepted that earlier answers may change.
     binding_from: usize,
     /// The commands of the services that this one continues.
@@ -154,11 +164,21 @@ impl Run {
                 return Ok(answer);
             }
             self.take_checkpoint()?;
+            self.end_quarantines();
         }
         Err(Violation::Liveness(format!(
             "a correct command fails: {:?}",
             self.world.clients().history().last()
         )))
+    }
+
+    /// As `rescue --adopt`, repeats the order once the replicas have the state, if a verb is in quarantine.
+    fn end_quarantines(&mut self) {
+        let world = &mut self.world;
+        let vitals = world.replica(world.foremost()).vitals(world.clock());
+        if let Some(source) = self.source.take().filter(|_| vitals.shows(RiskKind::VerbQuarantined)) {
+            world.adopt(source);
+        }
     }
 
     /// Demands that `what` comes in time, if necessary after a cure. A new service owes nothing of the old
@@ -194,13 +214,13 @@ impl Run {
             }
             Some(Advice::Adopt(source)) => {
                 world.adopt(source);
-                self.adopted_after = stable(world);
+                (self.adopted_after, self.source) = (stable(world), Some(source));
                 Cure::Adopt
             }
             Some(Advice::Rescue) if world.setting().durable => world.rescue().map(|()| Cure::Rescue)?,
             Some(Advice::Rescue) => {
                 self.inherited.extend_from_slice(world.clients().history());
-                (*world, self.adopted_after) = (world.rescue_from_memory()?, None);
+                (*world, self.adopted_after, self.source) = (world.rescue_from_memory()?, None, None);
                 Cure::RescueFromMemory
             }
         };

@@ -6,6 +6,7 @@ use serde::Serialize;
 use smr_node::clock;
 use smr_node::operator::Client;
 use smr_plan::ServiceName;
+use smr_replica::vitals::RiskKind;
 use smr_replica::{Adopt, Version};
 use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
@@ -48,6 +49,19 @@ pub async fn adopt(
     source: ReplicaId,
 ) -> Result<Adopted, AdoptionError> {
     check_current(service, record, provider).await?;
+    let (adopted, has_quarantines) = order(service, record, source).await?;
+    // Correct commands have differed until the state arrived. Each order ends all quarantines. If this one
+    // fails, they expire by themselves.
+    let repeated = if has_quarantines { order(service, record, source).await.ok() } else { None };
+    Ok(repeated.map_or(adopted, |(again, _)| again))
+}
+
+/// Also returns whether a verb is in quarantine afterwards.
+async fn order(
+    service: &ServiceDir,
+    record: &Record,
+    source: ReplicaId,
+) -> Result<(Adopted, bool), AdoptionError> {
     let (order, timeout) = signed(service, record, source).await?;
     let (name, began) = (service.name().clone(), Instant::now());
     let needed = needed(&record.blueprint);
@@ -56,12 +70,14 @@ pub async fn adopt(
             client.submit(order).await?;
             let (status, vitals) = client.report().await?;
             let (number, slot) = vitals.adoption;
-            Ok((number >= order.number && status.stable >= slot).then_some(status.stable))
+            let has_state = number >= order.number && status.stable >= slot;
+            Ok(has_state.then(|| (status.stable, vitals.shows(RiskKind::VerbQuarantined))))
         };
         let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await?;
-        let stable: Vec<Slot> = answers.into_iter().filter_map(|(_, answer)| answer.ok()?).collect();
+        let (stable, quarantines): (Vec<Slot>, Vec<bool>) =
+            answers.into_iter().filter_map(|(_, answer)| answer.ok()?).unzip();
         if let Some(slot) = reached(stable, needed - 1) {
-            return Ok(Adopted { name, replica: source, slot });
+            return Ok((Adopted { name, replica: source, slot }, quarantines.contains(&true)));
         }
         sleep(POLL).await;
     }
