@@ -63,6 +63,8 @@ pub struct Watch {
     lanes: BTreeMap<ReplicaId, Vec<Option<Register>>>,
     /// The decided prefix and the last stable checkpoint of each correct replica.
     stood: BTreeMap<ReplicaId, (Slot, Slot)>,
+    /// The longest such prefix of a replica that has restarted since. Faulty replicas may still show it.
+    forgotten: Slot,
     /// The last slot of the configuration, once a correct replica knows it.
     end: Option<Slot>,
     /// Whether the administrator has ended the configuration. Votes above its last slot then decide nothing.
@@ -102,6 +104,7 @@ impl Watch {
             acknowledged: BTreeMap::new(),
             lanes: BTreeMap::new(),
             stood: BTreeMap::new(),
+            forgotten: Slot(0),
             end: None,
             restarts: false,
             left_out: BTreeSet::new(),
@@ -259,7 +262,7 @@ impl Watch {
         require(Invariant::View, out <= usize::from(self.group.faults), || {
             format!("{out} replicas get no turns in view {view}")
         })?;
-        let known = self.stood.values().map(|(decided, _)| *decided).max().unwrap_or_default();
+        let known = self.stood.values().map(|(decided, _)| *decided).fold(self.forgotten, Slot::max);
         require(Invariant::Lock, *decided <= known, || {
             format!(
                 "view {view}, as {who} has it, takes slots up to {decided} as decided; no correct replica has more than {known}"
@@ -267,6 +270,12 @@ impl Watch {
         })?;
         let slots: BTreeSet<Slot> = self.decided.range(decided.next()..).map(|(slot, _)| *slot).collect();
         slots.into_iter().try_for_each(|slot| self.is_bound(*view, slot))
+    }
+
+    /// Records that a correct replica has restarted.
+    fn forget(&mut self, who: ReplicaId) {
+        let (decided, _) = self.stood.remove(&who).unwrap_or_default();
+        self.forgotten = self.forgotten.max(decided);
     }
 
     /// Records that a correct replica has a decision and all earlier ones on disk. If its disk is slow,

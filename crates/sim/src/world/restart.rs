@@ -21,7 +21,7 @@ impl World {
     /// depends on them alone.
     pub(super) fn restart_if_needed(&mut self) {
         let roster = self.roster();
-        let said: BTreeMap<ReplicaId, Standing> =
+        let mut said: BTreeMap<ReplicaId, Standing> =
             self.asked(&roster).map(|at| (at.0, self.standing(at.1))).collect();
         for (replica, standing) in &said {
             if let Some(restart_certificate) = self.restart_certificates.get(&standing.configuration).cloned()
@@ -30,9 +30,13 @@ impl World {
             }
         }
         let configuration = said.values().map(|standing| standing.configuration).max().unwrap_or_default();
-        if self.restart_certificates.contains_key(&configuration) {
+        let remembers = |replica: &ReplicaId| self.machines[roster[replica.index()]].remembers;
+        // It could not be sealed, and might decide a later slot on its own. The checks allow no such loss.
+        let lags = said.iter().any(|(replica, it)| !remembers(replica) && it.configuration < configuration);
+        if lags || self.restart_certificates.contains_key(&configuration) {
             return;
         }
+        said.retain(|replica, _| remembers(replica));
         let faulty: BTreeSet<ReplicaId> = (0..)
             .map(ReplicaId::at)
             .zip(&roster)
@@ -73,7 +77,6 @@ impl World {
     /// The members that answer the administrator, with their machines.
     fn asked(&self, roster: &[usize]) -> impl Iterator<Item = (ReplicaId, usize)> + use<> {
         let answers = |machine: &usize| match self.machines[*machine].health {
-            _ if !self.machines[*machine].remembers => false,
             Health::Up => true,
             Health::PausedUntil(until_us) => until_us <= self.now_us,
             Health::Dead => false,

@@ -71,6 +71,13 @@ impl World {
                     let round_trip_us = self.round_trip_us(Party::Client(client), Party::Replica(contact));
                     self.clients.measured(client, self.core_of(contact), round_trip_us, self.now_us);
                 }
+                // New contacts may make the client connect again, which resets what follows.
+                if let FromContact::Welcome { certificate: Some(certificate), .. } = &frame
+                    && certificate.endpoints.epoch > Epoch(1)
+                {
+                    let contacts = self.contacts_in(certificate);
+                    self.clients.learn(client, certificate.endpoints.issued, contacts, self.now_us);
+                }
                 let contact = self.core_of(contact);
                 if matches!(frame, FromContact::Welcome { .. }) && version >= Version::V0_2_0 {
                     self.clients.reads_deadlines(client, contact, self.now_us);
@@ -83,12 +90,6 @@ impl World {
                 {
                     let is_known = certificate.endpoints.model == FaultModel::Crash;
                     self.clients.knows_channel(client, contact, is_known.then_some(CHANNEL), self.now_us);
-                }
-                if let FromContact::Welcome { certificate: Some(certificate), .. } = &frame
-                    && certificate.endpoints.epoch > Epoch(1)
-                {
-                    let contacts = self.contacts_in(certificate);
-                    self.clients.learn(client, certificate.endpoints.issued, contacts, self.now_us);
                 }
                 self.clients.frame(client, contact, frame, self.now_us);
                 self.serve_client(client);

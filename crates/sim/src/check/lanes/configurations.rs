@@ -100,7 +100,7 @@ impl Watches {
     /// `stands` is its decided prefix and stable checkpoint in the configuration of `group`.
     pub fn returns(&mut self, who: ReplicaId, group: &Group, stands: (Slot, Slot)) {
         for (configuration, watch) in &mut self.0 {
-            watch.stood.remove(&who);
+            watch.forget(who);
             if *configuration == group.configuration {
                 watch.stood.insert(who, stands);
             }
@@ -111,7 +111,7 @@ impl Watches {
     /// core.
     pub fn forgets(&mut self, who: ReplicaId) {
         for watch in self.0.values_mut() {
-            watch.stood.remove(&who);
+            watch.forget(who);
             watch.lanes.remove(&who);
         }
     }
