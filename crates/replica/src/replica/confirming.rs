@@ -44,6 +44,8 @@ pub(super) struct Confirming {
     driven: Slot,
     /// The first open slot at the end of the last period, until it closes.
     lingering: Option<Slot>,
+    /// The last slot after which a new host got the confirmed state.
+    returned: Option<Slot>,
 }
 
 #[derive(Clone, Debug)]
@@ -116,6 +118,11 @@ impl Confirming {
     /// The state after the last ended slot, unless no task has run since a restore.
     pub(super) fn confirmed_end(&self) -> Option<&SlotEnd> {
         if let Base::After(end) = &self.base { Some(end) } else { None }
+    }
+
+    /// Whether the state that the host restores for `slot` comes from an earlier host.
+    pub(super) fn has_returned(&self, slot: Slot) -> bool {
+        self.returned == Some(slot)
     }
 
     pub(super) fn has_pending(&self) -> bool {
@@ -309,6 +316,7 @@ impl Replica {
             return self.execute_again();
         };
         let slot = self.draining.expect("a checkpoint follows an abort");
+        self.confirming.returned = Some(slot);
         self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
         for aborted in std::mem::take(&mut self.confirming.pending).into_keys() {
             self.end_slot(aborted, Report::default());

@@ -349,6 +349,21 @@ mod tests {
         assert!(decides(&mut replica, 13, None).is_empty() && replica.is_barred());
     }
 
+    #[test]
+    fn a_confirmed_state_that_cannot_be_restored_after_an_abort_is_fetched() {
+        // Without the state before the open slot, it executes the log again.
+        for (chunks, slot) in [(vec![Chunk::new(b"state".to_vec())], 10), (Vec::new(), 0)] {
+            let mut replica = restored(Version::LATEST, 1);
+            replica.config.confirm = 1;
+            replica.confirming.note_restored(&chunks);
+            replica.system.confirmation.push(command(&replica));
+            decides(&mut replica, 9, None);
+            assert_eq!(orders(&mut replica, &[0, 1], &differs(9))[0], ("restores", slot));
+            replica.on_restored(Slot(slot), Err("a chunk is no page".into()));
+            assert!(replica.halted.is_none() && replica.is_silent() && replica.transfer.is_wanted());
+        }
+    }
+
     fn reverse(replica: &mut Replica) -> Vec<(&'static str, u64)> {
         let order = Order::from(Reversal::sign(&key(ADMINISTRATOR), replica.service, Slot(8), "m".into()));
         orders(replica, &[1], &order)
@@ -419,6 +434,22 @@ mod tests {
 
     fn votes(replica: &mut Replica, vote: StageVote) {
         orders(replica, &[0, 2], &SystemCommand::Staged { order: 1, vote });
+    }
+
+    #[test]
+    fn the_process_of_the_next_program_restores_no_state_for_another_scheduler() {
+        let restores = |program| {
+            let mut replica = staged();
+            votes(&mut replica, StageVote::Ready);
+            let mut replica = replica.running(Running { program: build(program), right: Right::Released });
+            let checkpoint = Checkpoint { slot: replica.system.slot, digest: Digest::default() };
+            let image = Arc::new(crate::Snapshot::new(&replica.system, Vec::new()));
+            replica.checkpoints.take(&CheckpointCertificate { checkpoint, votes: Vec::new() }, image);
+            replica.hosted.steps = 99;
+            replica.replace_host(checkpoint.slot);
+            replica.effects.iter().any(|effect| matches!(effect, Effect::Restore { .. }))
+        };
+        assert_eq!([1, 2].map(restores), [true, false]);
     }
 
     #[test]

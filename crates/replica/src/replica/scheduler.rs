@@ -34,7 +34,8 @@ impl Replica {
     /// Replaces the host if the configuration that begins after `slot` has another scheduler.
     pub(super) fn replace_host(&mut self, slot: Slot) {
         let needed = self.system.configurations.current().scheduling.clone();
-        if self.hosted == needed {
+        // The next program need not be able to restore this state. Its standby has the right scheduler.
+        if self.hosted == needed || self.is_successor_in(&self.system) {
             return;
         }
         let image =

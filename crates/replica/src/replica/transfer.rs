@@ -10,6 +10,7 @@ use super::Replica;
 use super::stored_snapshots::Restoring;
 use crate::interface::effect::{Effect, Observation, Timer};
 use crate::interface::message::{ASKED_MAX, Offer, PeerMessage};
+use crate::interface::status::Flaw;
 use crate::state::system::SystemState;
 
 impl Replica {
@@ -163,16 +164,17 @@ impl Replica {
         {
             match result {
                 Ok(()) => self.install_again(slot, *system),
-                Err(why) => self.cannot_restore(why),
+                Err(why) => self.cannot_return(slot, why),
             }
             return;
         }
         let Some((certificate, system)) = self.restored(slot) else {
-            // A resting application got its state again, to continue with it.
-            if let Err(why) = result {
-                self.cannot_restore(why);
-            }
-            return;
+            return match result {
+                Ok(()) => {}
+                Err(why) if self.confirming.has_returned(slot) => self.cannot_return(slot, why),
+                // A resting application got its state again, to continue with it.
+                Err(why) => self.cannot_restore(why),
+            };
         };
         self.transfer.finish();
         if let Err(why) = result {
@@ -180,6 +182,14 @@ impl Replica {
             return;
         }
         self.install(slot, certificate, *system);
+    }
+
+    /// Handles an own earlier state that a new host refuses. It may have been damaged in memory.
+    fn cannot_return(&mut self, slot: Slot, why: String) {
+        if self.is_silent() || self.other_program().is_some() {
+            return self.cannot_restore(why);
+        }
+        self.heal(Flaw::NoState(slot, why));
     }
 
     pub(super) fn install(&mut self, slot: Slot, certificate: CheckpointCertificate, system: SystemState) {

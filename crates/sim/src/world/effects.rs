@@ -115,9 +115,11 @@ impl World {
             }
             Effect::Checkpoint { slot, strategy } => {
                 self.note(|_| Note::says(Party::Replica(machine), format!("takes its state after s{slot}")));
-                let host = &self.machines[machine].host;
-                host.checkpoint(slot, strategy).expect("within the host's limits");
-                self.run_host(machine);
+                if !self.has_failed_restore(machine) {
+                    let host = &self.machines[machine].host;
+                    host.checkpoint(slot, strategy).expect("within the host's limits");
+                    self.run_host(machine);
+                }
             }
             Effect::Restore { .. } if self.machines[machine].replacement.is_some() => {}
             Effect::Restore { slot, chunks, host } => {
@@ -472,6 +474,14 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Whether the host has no state, and the replica does not know that yet.
+    fn has_failed_restore(&self, machine: usize) -> bool {
+        self.queue.values().any(|sim_event| match &**sim_event {
+            SimEvent::Event { machine: at, event: Event::Restored { result: Err(_), .. } } => *at == machine,
+            _ => false,
+        })
     }
 
     /// Drops the events of a host that is replaced.
