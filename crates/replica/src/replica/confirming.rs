@@ -240,6 +240,7 @@ impl Replica {
         self.verify_results();
         self.end_decided();
         if self.has_own_state() {
+            self.stop_holding_final_slots();
             self.weigh_results();
             self.drive();
         }
@@ -299,6 +300,18 @@ impl Replica {
             if self.draining == Some(slot) {
                 self.take_snapshot(slot);
             }
+        }
+    }
+
+    /// Lets final slots end like any others once no tentative slot is left. Their checkpoint must not wait for
+    /// them, because a scheduler with rounds may need it to end the last one.
+    fn stop_holding_final_slots(&mut self) {
+        let Confirming { pending, base, .. } = &mut self.confirming;
+        let fates = || pending.values().map(|it| it.fate);
+        if fates().any(|it| it == Fate::Final) && fates().all(|it| matches!(it, Fate::Final | Fate::Idle)) {
+            pending.clear();
+            *base = Base::Unknown;
+            self.draining.into_iter().for_each(|slot| self.take_snapshot(slot));
         }
     }
 

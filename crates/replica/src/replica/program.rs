@@ -217,6 +217,7 @@ mod tests {
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
     use crate::interface::effect::{Event, Input, Timer};
+    use crate::interface::message::{Message, PeerMessage};
     use crate::orders::reversal::Reversal;
     use crate::state::confirmation::{Command, Confirm, Doubt, Interrupted, Mistake, Observed, Work};
     use crate::state::programs::{Begins, Release, Right};
@@ -289,7 +290,10 @@ mod tests {
     }
 
     fn confirm(slot: u64) -> SystemCommand {
-        let result = Digest::default();
+        confirm_as(slot, Digest::default())
+    }
+
+    fn confirm_as(slot: u64, result: Digest) -> SystemCommand {
         let digest = Confirm::chained(Digest::default(), &result);
         SystemCommand::Confirm(Confirm { slot: Slot(slot), results: vec![result], digest, votes: Vec::new() })
     }
@@ -335,6 +339,23 @@ mod tests {
         assert!(replica.status().unreleased && replica.takes_no_commands());
         orders(&mut replica, &[1], &confirm(11));
         assert!(!replica.status().unreleased && !replica.takes_no_commands());
+    }
+
+    #[test]
+    fn a_checkpoint_waits_for_the_confirmation_of_a_release_but_not_for_a_final_slot() {
+        let mut replica = released(Version::LATEST);
+        replica.config.checkpoint_slots = 12;
+        replica.on_executed(Slot(11), Report::default(), None);
+        let shown = replica.effects.drain(..).find_map(|effect| match effect {
+            Effect::Broadcast(Message::Peer(PeerMessage::SlotResult(shown))) => Some(shown.result),
+            _ => None,
+        });
+        let confirmed = confirm_as(11, shown.unwrap());
+        assert_eq!(orders(&mut replica, &[1], &confirmed), [("executes", 12), ("checkpoint", 12)]);
+        replica.on_executed(Slot(12), Report::default(), None);
+        replica.continue_confirming();
+        assert_eq!(replica.executed, Slot(12));
+        assert!(!replica.effects.iter().any(|effect| matches!(effect, Effect::Checkpoint { .. })));
     }
 
     #[test]
