@@ -89,9 +89,12 @@ impl World {
 
     /// Checks that a correct program has no culprit.
     pub(super) fn watch_culprits(&mut self, machine: usize) {
-        let agreed = &self.replica(machine).system().configurations.current().agreed.settings;
-        if self.genesis.config.confirm > 0 || agreed.contains_key(CONFIRM) {
-            self.observer.may_make_room(machine, self.replica(machine).system().slot);
+        let system = self.replica(machine).system();
+        let agreed = &system.configurations.current().agreed.settings;
+        let confirms = self.genesis.config.confirm > 0 || agreed.contains_key(CONFIRM);
+        // The migrations of a release need a confirmation in any service.
+        if confirms || system.confirmation.first_open().is_some() {
+            self.observer.may_make_room(machine, system.slot);
         }
         // The audit of a release demands the effect of each command that does not hang.
         let may_blame = self.is_erratic() || self.setting.application.starts_with(VERSIONED);
