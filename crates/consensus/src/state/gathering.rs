@@ -57,8 +57,8 @@ pub enum Wait {
 pub struct Gathering {
     /// The last proposal and its number of commands, until it is decided.
     open: Option<(Slot, u64)>,
-    /// The time of that proposal, until it is settled.
-    proposed: Option<Timestamp>,
+    /// That proposal and its time, until all slots are settled.
+    proposed: Option<(Slot, Timestamp)>,
     /// [`Seen::arrived`] once the clients of all decided commands are back.
     awaited: u64,
     /// The latest end of the wait after the last proposal.
@@ -80,7 +80,7 @@ impl Gathering {
     /// Notes a proposal with this many commands.
     pub fn proposed(&mut self, slot: Slot, clock: Timestamp, commands: u64) {
         self.open = (self.pause == 0).then_some((slot, commands));
-        (self.proposed, self.until, self.is_waiting) = (Some(clock), Timestamp(0), false);
+        (self.proposed, self.until, self.is_waiting) = (Some((slot, clock)), Timestamp(0), false);
         (self.commands, self.pause) = (commands, self.pause.saturating_sub(1));
     }
 
@@ -97,7 +97,7 @@ impl Gathering {
         if !seen.is_settled {
             return Wait::No;
         }
-        if let Some(proposed) = self.proposed.take() {
+        if let Some((_, proposed)) = self.proposed.take() {
             let wanted_ms = WAIT_SLOTS * seen.clock.since(proposed);
             self.until = seen.clock.plus_ms(wanted_ms.min(wait_max_ms));
             self.excused =
@@ -127,11 +127,11 @@ impl Gathering {
     }
 
     /// Whether the clients of a long slot are still to come. A system command, such as the confirmation of
-    /// that slot, then takes no requests along: they would form a second group.
-    pub(super) fn awaits_long_slot(&self, clock: Timestamp, arrived: u64) -> bool {
-        self.pause == 0
-            && arrived < self.awaited
-            && self.proposed.is_some_and(|proposed| LONG_MS.contains(&clock.since(proposed)))
+    /// that slot, then takes no requests along: they would form a second group. That ends once the slot is
+    /// `settled`, because a backlog of timers keeps later slots open with one system command after the other.
+    pub(super) fn awaits_long_slot(&self, clock: Timestamp, arrived: u64, settled: Slot) -> bool {
+        let is_long = |(slot, proposed)| slot > settled && LONG_MS.contains(&clock.since(proposed));
+        self.pause == 0 && arrived < self.awaited && self.proposed.is_some_and(is_long)
     }
 
     /// Ends the wait, whatever the clock says.
@@ -252,7 +252,8 @@ mod tests {
         let (mut gathering, clock) = (Gathering::default(), Timestamp(0));
         gathering.proposed(Slot(1), clock, 8);
         gathering.wait(Seen { clock, decided: Slot(1), is_settled: false, arrived: 8, may_wait: false }, 20);
-        let awaits = |(ms, arrived)| gathering.awaits_long_slot(Timestamp(ms), arrived);
+        let awaits = |(ms, arrived)| gathering.awaits_long_slot(Timestamp(ms), arrived, Slot(0));
         assert_eq!([(5, 9), (40, 9), (40, 16), (900, 9)].map(awaits), [false, true, false, false]);
+        assert!(!gathering.awaits_long_slot(Timestamp(40), 9, Slot(1)));
     }
 }

@@ -45,7 +45,11 @@ impl<E: VotingEngine> EngineState<E> {
             && (self.config.pipeline_slots..self.config.urgent_slots()).contains(&open_slots)
             && self.distance.is_short()
             && !self.pool.fills_half_a_batch()
-            && self.gathering.awaits_long_slot(self.clock, self.pool.commands_arrived())
+            && self.gathering.awaits_long_slot(
+                self.clock,
+                self.pool.commands_arrived(),
+                self.ledger.settled(),
+            )
     }
 
     /// Whether the proposal in `slot` waits for more commands.
