@@ -23,9 +23,11 @@ func (c *comparison) watches(requests ...*pb.WatchCreateRequest) {
 		got.create(request)
 	}
 	write := func() {
-		// These puts pass every start revision. etcd reports no progress before that.
+		// These puts pass every start revision, so they must not be denied. etcd reports no progress before that.
+		user := c.become("root")
 		c.send(&pb.PutRequest{Key: []byte("a"), Value: c.value()})
 		c.send(&pb.PutRequest{Key: []byte("b/1"), Value: c.value()})
+		c.become(user)
 		c.send(c.txn(1, true))
 		c.send(c.deleteRange())
 		want.catchUp(c.revision)
