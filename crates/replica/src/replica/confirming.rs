@@ -303,8 +303,8 @@ impl Replica {
         }
     }
 
-    /// Lets final slots end like any others once no tentative slot is left. Their checkpoint must not wait for
-    /// them, because a scheduler with rounds may need it to end the last one.
+    /// Lets final slots end like any others once no tentative slot is left. Their checkpoint must not wait
+    /// for them, because a scheduler with rounds may need it to end the last one.
     fn stop_holding_final_slots(&mut self) {
         let Confirming { pending, base, .. } = &mut self.confirming;
         let fates = || pending.values().map(|it| it.fate);
