@@ -3,10 +3,9 @@
 use std::fmt::{self, Display, Formatter};
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 use super::tools::{Tools, Trouble, create, read, specs, write};
-use crate::root;
+use crate::process::cargo;
 
 /// One run of TLC.
 #[derive(Clone, Debug)]
@@ -222,19 +221,8 @@ impl Case {
 
 /// A run of the simulator as a TLA+ module.
 fn simulate(run: &str, falsified: &str) -> Result<String, Trouble> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut export = Command::new(cargo);
-    export.current_dir(root()).args([
-        "run",
-        "-q",
-        "-p",
-        "smr-sim",
-        "--example",
-        "lanes_trace",
-        "--",
-        run,
-        falsified,
-    ]);
+    let mut export = cargo();
+    export.args(["run", "-q", "-p", "smr-sim", "--example", "lanes_trace", "--", run, falsified]);
     let done = export.output().map_err(|error| Trouble::NoTrace(error.to_string()))?;
     if done.status.success() {
         Ok(String::from_utf8_lossy(&done.stdout).into_owned())
