@@ -210,7 +210,7 @@ impl Replica {
         if slot > offered && !saves_slots && (eager_periods > 0 || self.is_primary()) {
             self.offer_confirm();
         }
-        // After the offer, which leaves the requests behind only while the slot is unsettled.
+        // This must follow the offer. Once the slot is settled, its confirmation would take requests along.
         if has_new && self.confirming.awaits_others() {
             self.inbox.extend([EngineEvent::Executed(slot), EngineEvent::Settled(slot)]);
         }
