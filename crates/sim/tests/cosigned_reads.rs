@@ -58,6 +58,24 @@ fn with_trusted_cores_reads_take_the_log_at_once_until_a_silent_peer_returns() {
 }
 
 #[test]
+fn rare_reads_with_idempotency_keys_leave_the_log_once_a_silent_peer_returns() {
+    let is_ordered = |world: &mut World| {
+        let before = world.observer().last_command();
+        assert_eq!(atomic::call(world, 0, "audit"), "3 -3 3 0 0 0");
+        let is_ordered = world.observer().last_command() > before;
+        pass(world, SECOND_US);
+        is_ordered
+    };
+    for protocol in [Minbft, Ebawa] {
+        let mut world = atomic::service(protocol, 1, |setting| setting.keyed = true);
+        pass(&mut world, SECOND_US);
+        world.schedule(world.now_us(), Fault::Pause(2, SECOND_US / 4));
+        let ordered = [(); 4].map(|()| is_ordered(&mut world));
+        assert_eq!(ordered, [true, true, false, false], "{protocol}: the second read is the trial");
+    }
+}
+
+#[test]
 fn reads_need_no_slot_after_a_view_change_and_with_a_restarted_signer() {
     let mut world = store(Pbft);
     for fault in [Fault::Crash(3, 100_000), Fault::Kill(0)] {

@@ -22,7 +22,7 @@ pub(crate) fn service(protocol: ProtocolName, seed: u64, change: fn(&mut Setting
     pass(&mut world, 2 * SECOND_US);
     for client in 0..3 {
         world.connect(client, &[client]);
-        call(&mut world, client, "move 0 1 1");
+        call(&mut world, client, &format!("move 0 1 1 by-{client}"));
     }
     world
 }

@@ -59,6 +59,12 @@ struct Open {
     tally: Tally,
 }
 
+impl Open {
+    fn next(&self, limits: &Limits) -> Next {
+        if self.route == Route::Trial { self.tally.next_of_trial(limits) } else { self.tally.next(limits) }
+    }
+}
+
 impl Gathering {
     pub(super) fn reads(&self) -> impl Iterator<Item = &Read> {
         self.open.values().filter(|open| open.route == Route::Peers).map(|open| &open.read)
@@ -240,8 +246,12 @@ impl Replica {
         };
         let (limits, mut further) = (self.read_limits(&certificate), BTreeMap::<ReplicaId, Vec<u64>>::new());
         for number in numbers {
-            match self.reply_proven(number, &certificate).map_or(Next::GiveUp, |tally| tally.next(&limits)) {
+            match self.reply_proven(number, &certificate).map_or(Next::GiveUp, |open| open.next(&limits)) {
                 Next::Wait => {}
+                Next::AllPresent => {
+                    self.reading.gathering.routing.end_detour();
+                    self.close_tally(number);
+                }
                 Next::AskAll => {
                     let open = self.reading.gathering.open.get_mut(&number).expect("it has a tally");
                     open.tally.note_all_asked();
@@ -252,6 +262,10 @@ impl Replica {
                     self.reading.gathering.routing.begin_detour();
                     self.close_tally(number);
                 }
+                Next::GiveUp if limits.spare == 0 => {
+                    self.reading.gathering.routing.note_no_proof();
+                    self.close_tally(number);
+                }
                 Next::Done | Next::GiveUp | Next::TimeOut => self.close_tally(number),
             }
         }
@@ -259,23 +273,24 @@ impl Replica {
     }
 
     fn read_limits(&self, ReplyKeyCertificate { keys, .. }: &ReplyKeyCertificate) -> Limits {
-        let spare = keys.count() - usize::from(keys.read_threshold);
+        let needed = usize::from(keys.read_threshold);
+        let spare = keys.count() - needed;
         let travel_ms = 3 * self.round_trip_ms().unwrap_or_default();
         let missing_ms = if spare == 0 { MISSING_MS } else { self.config.repeat_ms.max(MISSING_MS) };
-        Limits { spare, late_ms: LATE_MS + travel_ms, missing_ms: missing_ms + travel_ms }
+        Limits { needed, spare, late_ms: LATE_MS + travel_ms, missing_ms: missing_ms + travel_ms }
     }
 
-    /// Sends the replies of a request that have their proof. Returns its tally, if that still counts.
-    fn reply_proven(&mut self, number: u64, certificate: &Arc<ReplyKeyCertificate>) -> Option<&Tally> {
+    /// Sends the replies of a request that have their proof. Returns the request, if it still counts.
+    fn reply_proven(&mut self, number: u64, certificate: &Arc<ReplyKeyCertificate>) -> Option<&Open> {
         let (Gathering { open, routing, .. }, keys) = (&mut self.reading.gathering, &certificate.keys);
         let open = open.get_mut(&number).filter(|open| open.epoch == keys.epoch)?;
         for Proven { key, outcome, branches } in open.tally.take_proven(keys.read_threshold.into()) {
+            routing.note_proof();
             if open.tally.has_asked_all() {
                 routing.prefer(branches.iter().flat_map(|it| &it.signatures).map(|(signer, _)| *signer));
             }
-            if open.route == Route::Trial {
-                routing.end_detour();
-            } else if let Some(connection) = self.waiting.connection(&key)
+            if open.route == Route::Peers
+                && let Some(connection) = self.waiting.connection(&key)
                 && open.read.asker == Asker::Client(connection)
                 && self.waiting.accepts(&key) == Some(Accepts::ReplyKeys)
             {
@@ -284,7 +299,7 @@ impl Replica {
                 self.effects.push(Effect::Cosigned { connection, reply, certificate: certificate.clone() });
             }
         }
-        Some(&open.tally)
+        Some(open)
     }
 
     /// Leaves the commands without a proof to the log, or to a repeat of their client.

@@ -2,11 +2,12 @@
 //!
 //! In each period the contact asks all peers once, and then those that have signed first. If all replicas
 //! must sign and one is missing, reads take the log. One of them in each period is also sent to the peers,
-//! and its proof ends the detour.
+//! and the detour ends if they all respond in time. A peer may respond and still sign nothing, as while it
+//! fetches a state. So the detour begins again if a read fails before any has got a proof.
 
 use smr_wire::ReplicaId;
 
-/// Most periods before the first trial. A faulty peer may sign only the trials.
+/// Most periods before the first trial. A faulty peer may respond only to the trials.
 const PAUSE_PERIODS_MAX: u32 = 64;
 
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub(super) struct Routing {
     detour: Option<u32>,
     /// Doubles with each detour, and decays between them.
     pause_periods: u32,
+    /// Whether no read has got a proof since the last detour began.
+    lacks_proof: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,13 +53,24 @@ impl Routing {
 
     pub(super) fn begin_detour(&mut self) {
         if self.detour.is_none() {
-            self.detour = Some(self.pause_periods);
+            (self.detour, self.lacks_proof) = (Some(self.pause_periods), true);
             self.pause_periods = (2 * self.pause_periods + 4).min(PAUSE_PERIODS_MAX);
         }
     }
 
     pub(super) fn end_detour(&mut self) {
         self.detour = None;
+    }
+
+    pub(super) fn note_proof(&mut self) {
+        self.lacks_proof = false;
+    }
+
+    /// Notes a read that was declined, or whose answers differ.
+    pub(super) fn note_no_proof(&mut self) {
+        if self.lacks_proof {
+            self.begin_detour();
+        }
     }
 
     pub(super) fn period_passed(&mut self) {
@@ -69,6 +83,21 @@ impl Routing {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_declined_read_resumes_a_detour_only_until_the_first_proof() {
+        let mut routing = Routing::default();
+        routing.note_no_proof();
+        assert_eq!(routing.route(), Route::Peers);
+        routing.begin_detour();
+        routing.end_detour();
+        routing.note_no_proof();
+        assert_eq!(routing.route(), Route::Log);
+        routing.end_detour();
+        routing.note_proof();
+        routing.note_no_proof();
+        assert_eq!(routing.route(), Route::Peers);
+    }
 
     #[test]
     fn a_peer_that_signs_only_trials_gets_ever_fewer() {

@@ -1,6 +1,6 @@
 //! Counts the signatures on the answers to one request, and decides when the contact stops waiting.
 //!
-//! The contact's own run is the measure of time: a peer is late only with an answer that the contact has.
+//! The contact's own run is the measure of time: a peer is late only once that run has ended.
 //! So a long read never looks like a slow peer.
 
 use smr_crypto::{Digest, Signature, merkle};
@@ -24,7 +24,7 @@ pub(super) struct Tally {
     has_failed: bool,
     /// Time in which own runs were open.
     ran_ms: u64,
-    /// Time in which own answers lacked signatures, since the last peers were asked or an own run ended.
+    /// Time in which only peers were awaited, since the last peers were asked or an own run ended.
     waited_ms: u64,
 }
 
@@ -89,8 +89,9 @@ impl Tally {
     }
 
     pub(super) fn pass(&mut self, span_ms: u64) {
-        self.ran_ms += if self.is_running() { span_ms } else { 0 };
-        self.waited_ms += if self.answered().next().is_some() { span_ms } else { 0 };
+        let is_running = self.is_running();
+        self.ran_ms += if is_running { span_ms } else { 0 };
+        self.waited_ms += if !is_running || self.answered().next().is_some() { span_ms } else { 0 };
     }
 
     pub(super) fn next(&self, limits: &Limits) -> Next {
@@ -108,6 +109,18 @@ impl Tally {
         } else if self.answered().all(|command| command.unequal() > limits.spare) {
             Next::GiveUp
         } else if self.waited_ms > limit_ms + 2 * self.ran_ms {
+            Next::TimeOut
+        } else {
+            Next::Wait
+        }
+    }
+
+    /// A trial asks only whether the signers respond in time. It may never get a proof: the log has the same
+    /// request, and signers decline an idempotency key that the log has taken.
+    pub(super) fn next_of_trial(&self, limits: &Limits) -> Next {
+        if self.commands.iter().all(|command| command.votes.len() >= limits.needed) {
+            Next::AllPresent
+        } else if !self.is_running() && self.waited_ms > limits.missing_ms + 2 * self.ran_ms {
             Next::TimeOut
         } else {
             Next::Wait
@@ -159,7 +172,9 @@ pub(super) struct Proven {
 }
 
 pub(super) struct Limits {
-    /// Replicas with a certified key, beyond those that must sign.
+    /// Replicas that must sign.
+    pub(super) needed: usize,
+    /// Replicas with a certified key, beyond those.
     pub(super) spare: usize,
     /// Wait after which the other peers are asked.
     pub(super) late_ms: u64,
@@ -172,6 +187,8 @@ pub(super) enum Next {
     Wait,
     AskAll,
     Done,
+    /// Enough replicas have signed or declined a trial.
+    AllPresent,
     /// No remaining command can get a proof.
     GiveUp,
     TimeOut,
@@ -222,7 +239,7 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: Limits = Limits { spare: 1, late_ms: 10, missing_ms: 300 };
+    const LIMITS: Limits = Limits { needed: 3, spare: 1, late_ms: 10, missing_ms: 300 };
 
     /// The contact has the answer 7 to the first of these commands.
     fn tally(commands: u64) -> Tally {
@@ -266,6 +283,19 @@ mod tests {
         assert_eq!(tally.next(&LIMITS), Next::Wait);
         sign(&mut tally, &[(0, 7), (1, 7), (2, 8)]);
         assert!(tally.next(&LIMITS) == Next::TimeOut && tally.fits_log());
+    }
+
+    #[test]
+    fn a_declined_trial_waits_for_the_word_of_each_signer_but_not_for_ever() {
+        let mut tally = tally(1);
+        tally.note_own(RequestNumber(1), Own::NeedsLog);
+        (0..2).for_each(|signer| tally.add(RequestNumber(1), ReplicaId(signer), None));
+        assert_eq!(tally.next_of_trial(&LIMITS), Next::Wait);
+        let mut late = tally.clone();
+        late.pass(LIMITS.missing_ms + 1);
+        assert_eq!(late.next_of_trial(&LIMITS), Next::TimeOut);
+        sign(&mut tally, &[(2, 8)]);
+        assert_eq!(tally.next_of_trial(&LIMITS), Next::AllPresent);
     }
 
     #[test]
