@@ -40,13 +40,15 @@ def _now_ms(service: Service) -> int:
 
 
 def _spans_after(service: Service, time_ms: int) -> list[range]:
-    """The times that the archive covers, as soon as they exceed `time_ms`."""
+    """The times that the archive covers, as soon as its log exceeds `time_ms`."""
     spans: list[range] = []
 
     def problem() -> str | None:
         archive = service.status()[1]["archive"]
         spans[:] = (range(span["from_ms"], span["to_ms"]) for span in archive["spans"])
-        return None if spans and spans[-1].stop > time_ms else f"the archive lacks {time_ms}: {archive}"
+        # A base can arrive before the log that leads to it. Until then, it is an empty span of its own.
+        has_log = spans and spans[-1] and spans[-1].stop > time_ms
+        return None if has_log else f"the archive lacks {time_ms}: {archive}"
 
     service.clients.wait(problem)
     return spans
