@@ -24,7 +24,7 @@ pub(super) struct Tally {
     has_failed: bool,
     /// Time in which own runs were open.
     ran_ms: u64,
-    /// Time in which only peers were awaited, since the last peers were asked or an own run ended.
+    /// Time spent waiting for peers, since the last of them were asked or an own run ended.
     waited_ms: u64,
 }
 
