@@ -189,6 +189,14 @@ mod tests {
     }
 
     #[test]
+    fn one_replica_is_believed_only_if_none_may_lie() {
+        let believed = |size, model| group(size, 2, model).believed();
+        assert_eq!(believed(5, FaultModel::Crash), 1);
+        assert_eq!(believed(5, FaultModel::Hybrid), 3);
+        assert_eq!(believed(7, FaultModel::Byzantine), 3);
+    }
+
+    #[test]
     fn every_replica_becomes_primary() {
         let group = group(4, 1, FaultModel::Byzantine);
         let primaries: Vec<u16> = (0..5).map(|v| group.primary_of(View(v)).0).collect();

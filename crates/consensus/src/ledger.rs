@@ -321,6 +321,17 @@ mod tests {
     }
 
     #[test]
+    fn the_slots_that_are_left_end_with_the_backlog_or_at_an_earlier_barrier() {
+        let mut ledger = ledger();
+        decide(&mut ledger, 2);
+        let left =
+            |ledger: &Ledger<(), ()>| [3, 6, 7, 2 + LOG, 3 + LOG].map(|at| ledger.slots_left(Slot(at)));
+        assert_eq!(left(&ledger), [8, 5, 4, 1, 0]);
+        ledger.set_barrier(Barrier { slot: Slot(6), requests: Slot(4) });
+        assert_eq!(left(&ledger), [4, 1, 0, 0, 0]);
+    }
+
+    #[test]
     fn a_state_that_arrives_after_its_decisions_also_makes_room_in_the_log() {
         let mut ledger = ledger();
         decide(&mut ledger, LOG);

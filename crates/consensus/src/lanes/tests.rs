@@ -247,6 +247,17 @@ fn a_window_of_one_slot_is_enough_wherever_something_waits() {
 }
 
 #[test]
+fn a_primary_that_is_about_to_end_is_replaced_only_if_it_is_the_one_proposer() {
+    for kind @ (_, schedule) in FAMILY {
+        let mut net = Net::new(kind);
+        net.step(ReplicaId(0), EngineEvent::Resign);
+        net.deliver_all();
+        let view = View(u64::from(schedule == Schedule::Stable));
+        assert!(net.replicas.iter().all(|replica| replica.status().view == view), "{kind:?}");
+    }
+}
+
+#[test]
 fn a_dead_replica_is_passed_over_and_nothing_offered_is_lost() {
     for kind in FAMILY {
         for dead in 0..3 {
