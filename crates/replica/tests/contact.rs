@@ -160,6 +160,7 @@ impl Runtime for Bench {
                 let state = Ok(Snapshot::new(&system, application.sections().expect("sound")));
                 Some(Event::Snapshot { slot, turn, state })
             }
+            Effect::Keep { certificate, .. } => Some(Event::Kept(certificate.checkpoint.slot)),
             Effect::Sign { statement, digest, share } => {
                 Some(Event::Signed { statement, digest, share: share.sign(&digest) })
             }
