@@ -13,7 +13,6 @@ mod url;
 
 use std::io::Read;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::Arc;
 use std::time::Duration;
 
 use ureq::Agent;
@@ -137,8 +136,7 @@ pub fn system_roots() -> Vec<Certificate<'static>> {
 /// TLS that trusts only `roots`.
 #[must_use]
 pub fn tls(roots: &[Certificate<'static>]) -> TlsConfig {
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(crate::tls::provider());
     tls.root_certs(RootCerts::new_with_certs(roots)).build()
 }
 

@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+
+use crate::tls::provider;
 
 /// The files with which one end proves its name.
 #[derive(Clone, Debug)]
@@ -41,7 +42,7 @@ impl Unusable {
 /// # Errors
 /// A file cannot be used.
 pub fn server(own: &Credentials, clients: Option<&Path>) -> Result<ServerConfig, Unusable> {
-    let provider = Arc::new(default_provider());
+    let provider = provider();
     let verifier = match clients {
         Some(file) => WebPkiClientVerifier::builder_with_provider(roots(file)?, Arc::clone(&provider))
             .build()
@@ -58,7 +59,7 @@ pub fn server(own: &Credentials, clients: Option<&Path>) -> Result<ServerConfig,
 /// # Errors
 /// A file cannot be used.
 pub fn client(own: Option<&Credentials>, servers: &Path) -> Result<ClientConfig, Unusable> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().expect(VERSIONS);
     let builder = builder.with_root_certificates(roots(servers)?);
     let Some(own) = own else { return Ok(builder.with_no_client_auth()) };

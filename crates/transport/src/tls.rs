@@ -128,7 +128,7 @@ pub fn client_config(own: Option<&ChannelKey>, expect: Expect, alpn: &str) -> Ar
 /// Never: the cryptography named here has what TLS 1.3 needs.
 #[must_use]
 pub fn client_config_any(own: Option<&ChannelKey>, expect: Expect, alpns: &[&str]) -> Arc<ClientConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = provider();
     let verifier = Arc::new(RawKeys { expect, algorithms: provider.signature_verification_algorithms });
     let own: Arc<dyn ResolvesClientCert> = match own {
         Some(key) => Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.certified())),
@@ -153,7 +153,7 @@ pub fn client_config_any(own: Option<&ChannelKey>, expect: Expect, alpns: &[&str
 /// Never: the cryptography named here has what TLS 1.3 needs.
 #[must_use]
 pub fn server_config(own: &ChannelKey, alpns: &[&str]) -> Arc<ServerConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = provider();
     let verifier =
         Arc::new(RawKeys { expect: Expect::Any, algorithms: provider.signature_verification_algorithms });
     let mut config = ServerConfig::builder_with_provider(provider)
@@ -377,12 +377,17 @@ impl ResolvesClientCert for Anonymous {
     }
 }
 
+/// The cryptography of all TLS. It has no post-quantum key exchange, for which rustls 0.23.48 deprecates it.
+#[allow(deprecated, reason = "a user's project takes the newest rustls, and would show the warning")]
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 /// 32 random bytes from the operating system; `None` if it fails.
 #[must_use]
 pub fn system_seed() -> Option<[u8; 32]> {
     let mut seed = [0; 32];
-    let provider: CryptoProvider = rustls::crypto::ring::default_provider();
-    provider.secure_random.fill(&mut seed).ok().map(|()| seed)
+    provider().secure_random.fill(&mut seed).ok().map(|()| seed)
 }
 
 #[cfg(test)]
@@ -489,7 +494,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_end_that_knows_certificates_only_is_refused() {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = provider();
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
