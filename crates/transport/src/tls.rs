@@ -377,7 +377,7 @@ impl ResolvesClientCert for Anonymous {
     }
 }
 
-/// The cryptography of all TLS. It has no post-quantum key exchange, for which rustls 0.23.48 deprecates it.
+/// The cryptography of all TLS. rustls deprecates it from 0.23.48 on, because it is not post-quantum.
 #[allow(deprecated, reason = "a user's project takes the newest rustls, and would show the warning")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
