@@ -89,7 +89,8 @@ impl Costs {
     /// For a machine that was not measured.
     #[must_use]
     pub fn assumed(protocol: &Profile, faults: u16, storage: Storage) -> Costs {
-        Row::of(protocol).parts(storage).costs(protocol, faults)
+        let costs = Row::of(protocol).parts(storage).costs(protocol, faults);
+        Costs { command_ms: costs.command_ms * SLOWER, serial_ms: costs.serial_ms * SLOWER, ..costs }
     }
 }
 
@@ -167,19 +168,23 @@ struct Row {
 /// The machine of the table.
 const TABLE_CORES: f64 = 2.0;
 
+/// Under full load, a machine that was not measured is assumed to take so many times as long. The machine
+/// of the table has fast cores, and a plan that expects too much breaks its promise.
+const SLOWER: f64 = 2.0;
+
 /// The processor time of the busiest replica, divided by the mean of all.
 const BUSIEST: f64 = 1.1;
 
 const PAXOS: Row =
-    Row { replicas: 3.0, disk: [0.526, 0.643, 0.033, 35_787.0], memory: [0.234, 0.339, 0.029, 47_718.0] };
+    Row { replicas: 3.0, disk: [0.530, 0.682, 0.018, 73_032.0], memory: [0.200, 0.253, 0.013, 103_796.0] };
 const MENCIUS: Row =
-    Row { replicas: 3.0, disk: [0.817, 1.05, 0.033, 38_439.0], memory: [0.366, 0.546, 0.028, 50_622.0] };
+    Row { replicas: 3.0, disk: [0.907, 1.04, 0.020, 69_711.0], memory: [0.265, 0.402, 0.014, 108_124.0] };
 const PBFT: Row =
-    Row { replicas: 4.0, disk: [5.72, 5.56, 0.076, 16_177.0], memory: [4.93, 5.06, 0.077, 17_767.0] };
+    Row { replicas: 4.0, disk: [1.90, 2.17, 0.035, 37_960.0], memory: [0.961, 1.44, 0.032, 45_835.0] };
 const MINBFT: Row =
-    Row { replicas: 3.0, disk: [5.10, 4.61, 0.059, 20_135.0], memory: [3.81, 3.22, 0.052, 23_300.0] };
+    Row { replicas: 3.0, disk: [1.02, 1.22, 0.025, 52_207.0], memory: [0.653, 0.849, 0.020, 67_752.0] };
 const EBAWA: Row =
-    Row { replicas: 3.0, disk: [4.67, 4.54, 0.075, 17_238.0], memory: [4.34, 4.23, 0.072, 17_249.0] };
+    Row { replicas: 3.0, disk: [1.45, 1.82, 0.030, 47_067.0], memory: [1.03, 1.37, 0.025, 60_321.0] };
 
 impl Row {
     /// A protocol without a row counts as the usual one of its fault model.

@@ -71,7 +71,7 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
     if !untimed.is_empty() {
         assume(
             "usual speeds",
-            format!("Processors and disks{} are as fast as in the manual's measurements.", at(&untimed)),
+            format!("Processors and disks{} reach half the rates in the manual's benchmarks.", at(&untimed)),
         );
     }
     let unsized_ =
