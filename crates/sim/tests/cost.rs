@@ -9,6 +9,7 @@ use std::fmt;
 use smr_consensus::ProtocolName::{self, Ebawa, Mencius, Minbft, Paxos, Pbft};
 use smr_crypto::{Claim, Digest, IdentityKey, Verifier};
 use smr_replica::{Config, Scheduling};
+use smr_sim::clients::Kind;
 use smr_sim::history::Ask;
 use smr_sim::network::Weather;
 use smr_sim::threshold::Scheme;
@@ -50,7 +51,7 @@ fn a_write_takes_the_recorded_messages_bytes_and_signatures() {
 #[ignore = "`cargo xtask instructions` runs it under callgrind"]
 fn callgrind_entry_point() {
     let real = Case { scheme: Scheme::Real, ..Case::new(Pbft, 1) };
-    let lone = [Case::new(Paxos, 1), Case::new(Pbft, 1), real];
+    let lone = [Case::new(Paxos, 1), Case::new(Pbft, 1), real, Case { kind: Kind::Released, ..real }];
     for case in PROTOCOLS.map(|protocol| Case::new(protocol, 64)).into_iter().chain(lone) {
         let mut world = case.warm_service();
         counted(&case.to_string(), case.waves() * case.writes, &mut || case.run(&mut world));
@@ -81,11 +82,13 @@ struct Case {
     /// Writes that are sent at once.
     writes: u32,
     scheme: Scheme,
+    /// The service key signs the replies to released clients, as it does for those that want a proof.
+    kind: Kind,
 }
 
 impl Case {
     fn new(protocol: ProtocolName, writes: u32) -> Case {
-        Case { protocol, writes, scheme: Scheme::Cheap(1) }
+        Case { protocol, writes, scheme: Scheme::Cheap(1), kind: Kind::Current }
     }
 
     /// A service at the latest version whose clients have their sessions.
@@ -97,6 +100,7 @@ impl Case {
             config: Config::default(),
             client_config: smr_client::Config::default(),
             clients: self.writes.min(4) as usize,
+            client_kinds: vec![self.kind],
             commands: 0,
             encode: true,
             durable: true,
@@ -165,7 +169,11 @@ impl Case {
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.scheme == Scheme::Real { "-signatures" } else { "" };
+        let scheme = match (self.scheme, self.kind) {
+            (Scheme::Cheap(_), _) => "",
+            (Scheme::Real, Kind::Current) => "-signatures",
+            (Scheme::Real, Kind::Released) => "-proofs",
+        };
         write!(f, "{}-{}{scheme}", self.protocol, self.writes)
     }
 }
