@@ -175,7 +175,7 @@ pub enum EngineTimer {
     NewView,
     /// Ends a status period: the replica reports its position to the others.
     Status,
-    /// Ends the wait of a proposer for the clients of its last slot.
+    /// Ends the wait of a proposer for more commands.
     Gathering,
 }
 

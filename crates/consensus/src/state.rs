@@ -6,6 +6,7 @@ pub mod gathering;
 mod outline;
 mod proposing;
 mod request_timer;
+mod spacing;
 mod step;
 mod views;
 
@@ -18,6 +19,7 @@ use self::distance::Distance;
 use self::gathering::Gathering;
 pub use self::outline::BasisOutline;
 use self::request_timer::RequestTimer;
+use self::spacing::Spacing;
 pub(crate) use self::step::on_sync;
 use crate::absences::Absences;
 use crate::batch::{Batch, Entry};
@@ -150,6 +152,7 @@ pub struct EngineState<E: VotingEngine> {
     /// See [`Tuning::opens_for_full_batch`].
     opens_for_full_batch: bool,
     gathering: Gathering,
+    spacing: Spacing,
     pub presence: Presence,
     absences: Absences,
     consents: Tally,
@@ -196,6 +199,7 @@ impl<E: VotingEngine> EngineState<E> {
             distance: Distance::default(),
             opens_for_full_batch: false,
             gathering: Gathering::default(),
+            spacing: Spacing::default(),
             presence: Presence::default(),
             absences: Absences::default(),
             consents: Tally::default(),

@@ -60,8 +60,8 @@ impl Answering {
 const SLOT_MS: f64 = 25.0;
 const OPEN_SLOTS_MAX: f64 = 8.0;
 
-/// The wait for a free slot if all are taken, in times of a slot. Fitted: open slots bunch, so the wait
-/// hardly falls with their number.
+/// The wait for a free slot if all are taken, in times of a slot. Fitted to slots that open in a bunch. A
+/// distant primary spaces many slots, and its commands wait less, unless `pipeline_slots` is fixed and low.
 const SLOT_WAIT: f64 = 0.35;
 
 /// Clients stay with any contact within this round trip, as in `smr_client`.

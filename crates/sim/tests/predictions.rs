@@ -55,6 +55,20 @@ fn extended_the_median_is_predicted_on_three_geographies() {
     assert_eq!(missed, [""; 0]);
 }
 
+/// Slots that open in a bunch would add about a third.
+#[test]
+fn under_load_a_command_waits_for_a_small_part_of_a_distant_slot() {
+    for protocol in [ProtocolName::Paxos, ProtocolName::Minbft, ProtocolName::Pbft] {
+        let case = Case { protocol, faults: 1, geography: WORLD };
+        let lone_ms = median(Service::start(case.setting(), 1).lone_times_ms(6));
+        // The open slots together have more than half a batch, as under a high load.
+        let mut setting = case.setting();
+        setting.config.consensus.batch_entries_max = 32;
+        let loaded_ms = median(Service::start(setting, 1).loaded_times_ms(200));
+        assert!(loaded_ms < 1.25 * lone_ms, "{case}: {loaded_ms} ms, and {lone_ms} ms alone");
+    }
+}
+
 #[test]
 fn a_failover_ends_in_the_predicted_range() {
     cases(&[ONE_REGION, WORLD], &[1]).iter().for_each(|case| case.check_failovers(1));

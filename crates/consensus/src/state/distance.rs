@@ -51,6 +51,11 @@ impl Distance {
     pub(super) fn is_short(&self) -> bool {
         self.quickest_ms.min(self.before_ms) < FAR_MS
     }
+
+    /// The time of a slot, if it is known and long.
+    pub(super) fn long_ms(&self) -> Option<u64> {
+        Some(self.quickest_ms.min(self.before_ms)).filter(|ms| (FAR_MS..u64::MAX).contains(ms))
+    }
 }
 
 #[cfg(test)]
@@ -71,9 +76,11 @@ mod tests {
             }
             distance.is_short()
         };
-        assert!(!distance.is_short());
+        assert!(!distance.is_short() && distance.long_ms().is_none());
         assert!(!pass(&mut distance, 9, 80));
+        assert_eq!(distance.long_ms(), Some(80));
         assert!(pass(&mut distance, 1, 8), "others had to wait for a busy processor");
+        assert_eq!(distance.long_ms(), None);
         assert!(pass(&mut distance, 64, 80));
         assert!(!pass(&mut distance, 64, 80), "the replicas have moved");
         assert!(!pass(&mut distance, 9, 0));

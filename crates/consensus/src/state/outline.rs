@@ -49,6 +49,7 @@ impl<E: VotingEngine> EngineState<E> {
             distance: _,
             opens_for_full_batch: _,
             gathering: _,
+            spacing: _,
             presence: _,
             absences: _,
             consents: _,

@@ -8,7 +8,7 @@ use crate::batch::{Batch, Entry};
 use crate::batcher;
 use crate::protocol::EngineTimer;
 
-/// A proposal waits for clients for at most this share of `slow_turn_ms`. Replicas find half of it slow.
+/// A proposal waits for commands for at most this share of `slow_turn_ms`. Replicas find half of it slow.
 const GATHERING_PERCENT: u64 = 40;
 
 impl<E: VotingEngine> EngineState<E> {
@@ -27,7 +27,7 @@ impl<E: VotingEngine> EngineState<E> {
             1.. if self.distance.is_short() => open_slots.max(self.config.pipeline_slots),
             _ => open_slots,
         };
-        if self.gathers(slot, open_slots) {
+        if self.gathers(slot, open_slots) || self.keeps_gap(open_slots) {
             return None;
         }
         if self.proposes_urgent_alone(open_slots) {
@@ -35,6 +35,7 @@ impl<E: VotingEngine> EngineState<E> {
         }
         let batch = batcher::cut(&mut self.pool, (open_slots, slots_left), self.clock, &self.config)?;
         self.distance.proposed(slot, self.clock);
+        self.spacing.proposed(self.clock);
         self.gathering.proposed(slot, self.clock, batch.entries().iter().map(Entry::commands).sum());
         Some(batch)
     }
@@ -63,13 +64,29 @@ impl<E: VotingEngine> EngineState<E> {
             arrived: pool.commands_arrived(),
             may_wait: may_grow && self.distance.is_short() && !self.fills(slot),
         };
-        let wait_max_ms = self.config.slow_turn_ms.min(self.config.patience_ms) * GATHERING_PERCENT / 100;
-        let wait = self.gathering.wait(seen, wait_max_ms);
+        let wait = self.gathering.wait(seen, self.wait_max_ms());
         match wait {
             Wait::Begins(ms) => self.effects.arm(EngineTimer::Gathering, ms),
             Wait::Ends => self.effects.disarm(EngineTimer::Gathering),
             Wait::No | Wait::Lasts => {}
         }
         matches!(wait, Wait::Begins(_) | Wait::Lasts)
+    }
+
+    /// Whether a distant proposer leaves a free slot unused, because its last proposal is too recent.
+    fn keeps_gap(&mut self, open_slots: u64) -> bool {
+        let Some(slot_ms) = self.distance.long_ms() else { return false };
+        let (pool, slots_max) = (&self.pool, self.config.pipeline_slots);
+        self.spacing.see(open_slots, slots_max, pool.has_unproposed());
+        let may_grow = pool.has_unproposed() && !pool.is_urgent() && !pool.fills_another_batch(open_slots);
+        if !may_grow || !(1..slots_max).contains(&open_slots) {
+            return false;
+        }
+        let wait_ms = self.spacing.wait_ms(self.clock, (slot_ms / slots_max).min(self.wait_max_ms()));
+        wait_ms.inspect(|ms| self.effects.arm(EngineTimer::Gathering, *ms)).is_some()
+    }
+
+    fn wait_max_ms(&self) -> u64 {
+        self.config.slow_turn_ms.min(self.config.patience_ms) * GATHERING_PERCENT / 100
     }
 }
