@@ -58,6 +58,8 @@ pub fn serve_application<A: Application>(name: &str, make: impl FnOnce() -> A) -
 /// Serves the trial on standard input, until it is gone. `start` may replace this process by another server.
 pub fn serve(start: impl FnOnce(HostConfig, EventSink) -> Result<Hosted, NotStarted>) -> ExitCode {
     note_panics();
+    // As in a real replica. With huge pages, the fuzzer would see the memory of a correct program grow.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let is_sequential = env::var_os(VARIABLE).is_some_and(|value| value == SEQUENTIAL);
     let schedule = if is_sequential { Schedule::Sequential } else { Schedule::Auto };
     let inbox = Inbox::default();

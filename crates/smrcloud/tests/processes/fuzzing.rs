@@ -114,6 +114,29 @@ fn correct_programs_have_no_finding_and_all_their_verbs_succeed() {
     passes(".", &[example("wallets")], 1500, 8);
 }
 
+const WITHOUT_HUGE_PAGES: &str = r#"
+from pathlib import Path
+from smrcloud import Application, Context
+
+assert "THP_enabled:\t0" in Path("/proc/self/status").read_text()
+app = Application("plain")
+
+@app.command
+def greet(ctx: Context) -> str:
+    return "hello"
+
+app.run()
+"#;
+
+#[test]
+#[ignore = "needs Python; .ci/run runs it"]
+fn a_fuzzed_program_has_no_huge_pages_which_would_look_like_growing_memory() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let program = [PYTHON.built("venv/bin/python"), dir.path().join("plain.py")];
+    fs::write(&program[1], WITHOUT_HUGE_PAGES).expect("a file");
+    passes(".", &program, 10, 1);
+}
+
 /// Only `close` has a mistake. Both handlers would end their process without a user.
 const DESK: &str = r#"
 import os
