@@ -2,6 +2,9 @@
 
 mod continents;
 
+use std::fs;
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -10,7 +13,8 @@ use smr_consensus::ProtocolName;
 use smr_predict::latency::{Answering, Group, Pace};
 
 use self::continents::{Caller, Continents, one_way_ms};
-use crate::processes::languages::sdk::PYTHON;
+use crate::hosts::images::python_root;
+use crate::processes::languages::sdk::{PYTHON, clinic};
 use crate::processes::until;
 
 const REGIONS: [&str; 4] = ["frankfurt", "virginia", "tokyo", "sydney"];
@@ -68,11 +72,26 @@ async fn extended_each_caller_in_frankfurt_finds_its_quickest_contact_also_after
     assert!(longest_ms <= 110.0, "{longest_ms:.1} ms");
 }
 
+/// The table `[application]` of the clinic. It gets a copy of Python, since the hosts hide the home directory.
+fn clinic_in(folder: &Path) -> String {
+    let archive = folder.join("python.tar");
+    let bin = python_root(&PYTHON.built("venv"), &archive);
+    let unpacked = Command::new("tar").arg("-xf").arg(archive).current_dir(folder).status();
+    assert!(unpacked.expect("`tar` runs").success());
+    fs::write(folder.join("clinic.py"), clinic()).expect("a file");
+    let root = folder.display();
+    format!(
+        "[application]\ncommand = ['{root}{bin}/python3', '{root}/clinic.py']\n\
+         env = {{ PYTHONPATH = '{root}/packages', LD_LIBRARY_PATH = '{root}{bin}/../lib' }}\n"
+    )
+}
+
 /// A confirmed write takes two slots, and so twice the time of `kv`.
 #[tokio::test]
 #[ignore = "needs root, Docker, sshd, Python and a quiet machine; .ci/full runs it"]
 async fn extended_each_gateway_of_a_python_program_finds_its_quickest_contact() {
-    let application = format!("[application]\ncommand = [{:?}]\n", PYTHON.built("clinic"));
+    let folder = tempfile::tempdir().expect("a directory");
+    let application = clinic_in(folder.path());
     let wish = "[wish]\nfaults = 1\nagainst = 'crash'\nclients_in = ['frankfurt']\n";
     let service = Continents::up(&format!("name = 'kv'\n{application}{wish}"), &REGIONS[..3]).await;
     println!("predicted: {} ms", service.plan["prediction"]["latency_ms"]["expected"]);
