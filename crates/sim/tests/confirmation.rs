@@ -94,13 +94,6 @@ fn a_correct_program_gets_no_fault_whatever_faulty_replicas_do() {
 }
 
 #[test]
-fn a_replica_fetches_the_confirmed_state_if_a_flipped_bit_keeps_it_from_returning_to_its_own() {
-    let (result, trace) = Mistakes::new(Campaign::new(Pbft, 1, None).on_disk()).run(2460, Trace::on());
-    result.unwrap_or_else(|failure| panic!("{failure}"));
-    assert!(trace.lines().iter().any(|line| line.contains("is silent") && line.contains("panicked at it")));
-}
-
-#[test]
 fn a_first_member_without_a_snapshot_resumes_although_the_others_have_changed_the_protocol() {
     let campaign = Campaign::new(Pbft, 1, None).on_disk().confirming();
     campaign.run_until(780, u64::MAX, Trace::off()).0.unwrap_or_else(|failure| panic!("{failure}"));

@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 
 use smr_app::state::SOUND_WITHIN_CUTS;
 use smr_consensus::ProtocolName;
-use smr_replica::{Halt, Phase};
+use smr_replica::{Config, Halt, Phase};
 use smr_sim::Misdeed;
 use smr_sim::check::linear;
+use smr_sim::erratic::ERRATIC;
+use smr_sim::history::{Ask, BankOp};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
@@ -121,4 +123,44 @@ fn a_replica_without_others_gives_up_and_resumes_from_its_disk_once_it_is_starte
         assert_eq!(world.status(0).phase, Phase::Ready, "seed {seed}");
     }
     assert!(gave_up >= 3, "only {gave_up} flips were found");
+}
+
+/// Only some bits make a page unreadable, so this tries many.
+#[test]
+fn a_replica_fetches_the_confirmed_state_if_a_flipped_bit_keeps_it_from_returning_to_its_own() {
+    let is_refused = |line: &String| line.contains("is silent") && line.contains("panicked at it");
+    assert!((1..=100).any(|seed| flip_before_an_abort(seed).lines().iter().any(is_refused)));
+}
+
+/// Returns once the replica has the state of the others again.
+fn flip_before_an_abort(seed: u64) -> Trace {
+    let mut setting = Setting {
+        application: ERRATIC.into(),
+        misdeeds: BTreeMap::from([(u16::try_from(VICTIM).expect("small"), Misdeed::FailMemory)]),
+        commands: 0,
+        ..Setting::calm(ProtocolName::Pbft)
+    };
+    // The frequent checkpoints of other runs would find the damage before the abort.
+    setting.config = Config { confirm: 1, ..Config::default() };
+    let mut world = World::new(setting, 1, Trace::on());
+    let settle = |world: &mut World, is_done: &dyn Fn(&World) -> bool| {
+        while !is_done(world) {
+            let until_us = world.now_us() + LOOK_US;
+            world.run(until_us, u64::MAX).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+            assert!(world.now_us() < LONG_US, "seed {seed}: it takes too long");
+        }
+    };
+    let command = |text: &str| Ask::Bank(BankOp::Neutral(text.into()));
+    world.ask(0, command("open 1"));
+    settle(&mut world, &|world| world.clients().are_done());
+    world.schedule(world.now_us(), Fault::Flip(VICTIM, seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+    // If this command does not read the damaged page, the page becomes part of a confirmed state.
+    world.ask(0, command("note 2"));
+    settle(&mut world, &|world| world.clients().are_done());
+    world.make_mistake(0, command("value 3 others"));
+    settle(&mut world, &|world| {
+        let [victim, other] = [VICTIM, 0].map(|machine| world.status(machine));
+        world.clients().are_done() && victim.phase == Phase::Ready && victim.digest == other.digest
+    });
+    world.trace
 }
