@@ -1,6 +1,6 @@
 //! Spreads the open slots of a distant proposer over the time of a slot. Without that, the first commands of
-//! a burst take all slots at once, and the rest wait until these end. They end together too, and their clients
-//! send the next burst. So most commands would wait for a whole slot, however many slots may be open.
+//! a burst take all slots at once, and the rest wait until these end. They end together too, and their
+//! clients send the next burst. So most commands would wait for a whole slot, however many may be open.
 //!
 //! ```text
 //!   bunched   |||.........|||.........|||

@@ -72,7 +72,7 @@ async fn extended_each_caller_in_frankfurt_finds_its_quickest_contact_also_after
     assert!(longest_ms <= 110.0, "{longest_ms:.1} ms");
 }
 
-/// The table `[application]` of the clinic. It gets a copy of Python, since the hosts hide the home directory.
+/// The table `[application]` of the clinic, with a copy of Python, since the hosts hide the home directory.
 fn clinic_in(folder: &Path) -> String {
     let archive = folder.join("python.tar");
     let bin = python_root(&PYTHON.built("venv"), &archive);
