@@ -142,4 +142,13 @@ pub(crate) mod tests {
         }
         assert!(proofs.parts.iter().all(|part| part.lock().unwrap().signed.len() <= 1));
     }
+
+    #[test]
+    fn one_wrong_signature_of_a_reply_key_spoils_a_proof() {
+        let proofs = ServiceProofs::new(Signer::new(1).key(), 8);
+        let (signer, statement) = (smr_crypto::IdentityKey::from_seed(&[1; 32]), Digest([1; 32]));
+        let right = Claim { key: signer.public(), statement, signature: signer.sign(&statement) };
+        assert!(proofs.verify_claims(&[right]));
+        assert!(!proofs.verify_claims(&[right, Claim { statement: Digest([2; 32]), ..right }]));
+    }
 }

@@ -336,26 +336,59 @@ fn distinct(replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_the_coordinator_can_blame_a_slow_replica() {
-        let group = crate::lanes::tests::group_of_three();
-        let change = |author, blames| ViewChange {
+    const VIEW: View = View(4);
+
+    fn change(author: u16, vote: Option<Register>) -> ViewChange {
+        ViewChange {
             author: ReplicaId(author),
-            to: View(1),
-            lanes: Vec::new(),
+            to: VIEW,
+            lanes: vec![vote],
             report: Signature([0; 64]),
-            blames,
+            blames: None,
             decided: Slot(0),
             proof: PrefixProof::default(),
             grounds: Vec::new(),
             views: Vec::new(),
             signature: Signature([0; 64]),
-        };
+        }
+    }
+
+    fn vote(view: u8, slot: u64) -> Option<Register> {
+        Some(Register {
+            view: View(view.into()),
+            item: Item { slot: Slot(slot), digest: Digest([view; 32]) },
+        })
+    }
+
+    fn beginning(changes: [ViewChange; 2]) -> Beginning {
+        let new_view = NewView { view: VIEW, changes: changes.into(), attestation: Signature([0; 64]) };
+        new_view.beginning(Schedule::Rotating, &crate::lanes::tests::group_of_three(), 8)
+    }
+
+    fn excluded(beginning: &Beginning) -> Vec<u16> {
+        beginning.excluded.iter().map(|exclusion| exclusion.replica.0).collect()
+    }
+
+    #[test]
+    fn the_vote_of_the_highest_view_binds_a_slot_and_a_slot_without_votes_is_empty() {
+        for (first, second) in [(1, 2), (2, 1)] {
+            let begun = beginning([change(1, vote(first, 2)), change(2, vote(second, 2))]);
+            assert_eq!(begun.digests, [Batch::nil().digest(), Digest([2; 32])]);
+        }
+    }
+
+    #[test]
+    fn each_proposer_of_an_empty_slot_below_a_vote_is_blamed() {
+        assert_eq!(excluded(&beginning([change(1, vote(0, 3)), change(2, None)])), [2, 1]);
+    }
+
+    #[test]
+    fn only_the_coordinator_can_blame_a_slow_replica() {
         let out = |of_coordinator, of_other| {
-            let changes = vec![change(1, of_coordinator), change(2, of_other)];
-            let new_view = NewView { view: View(1), changes, attestation: Signature([0; 64]) };
-            let beginning = new_view.beginning(Schedule::Rotating, &group, 8);
-            beginning.excluded.iter().map(|e| e.replica.0).collect::<Vec<_>>()
+            let changes = [(1, of_coordinator), (2, of_other)];
+            excluded(&beginning(
+                changes.map(|(author, blames)| ViewChange { blames, ..change(author, None) }),
+            ))
         };
         assert_eq!(out(None, None), [1], "whose turn the first slot is");
         assert_eq!(out(None, Some(ReplicaId(0))), [1], "only the coordinator's report excludes a replica");

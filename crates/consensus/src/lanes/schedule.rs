@@ -106,4 +106,12 @@ mod tests {
         let later = exclude(&other, ReplicaId(1), Slot(100_000), 4, 1);
         assert_eq!(later.len(), 1, "old exclusions are forgotten");
     }
+
+    #[test]
+    fn an_exclusion_includes_its_last_slot_and_is_remembered_for_two_of_the_longest() {
+        let out = exclude(&[], ReplicaId(2), Slot(1), 4, 1);
+        assert_ne!(leader(Schedule::Rotating, &group_of_three(), View(0), &out, Slot(5)), ReplicaId(2));
+        let known = |bound| exclude(&out, ReplicaId(0), Slot(bound), 4, 1).len();
+        assert_eq!([known(5 + 511), known(5 + 512)], [2, 1]);
+    }
 }

@@ -1,6 +1,10 @@
 mod ahead;
+mod certificates;
 mod forged;
+mod restarts;
+mod views;
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use smr_crypto::dkg::DealingSeed;
@@ -47,6 +51,9 @@ const FAMILY: [(FaultModel, Schedule); 4] = [
     (FaultModel::Hybrid, Schedule::Stable),
     (FaultModel::Hybrid, Schedule::Rotating),
 ];
+
+const PAXOS: (FaultModel, Schedule) = FAMILY[0];
+const MINBFT: (FaultModel, Schedule) = FAMILY[2];
 
 /// Three replicas with cores, and a network that delivers messages in order. Replicas in `cut` are isolated.
 struct Net {
@@ -169,9 +176,50 @@ impl Net {
     fn deliver(&mut self, from: ReplicaId, to: ReplicaId, message: &Message) {
         let bytes = smr_wire::encode(message);
         let message = smr_wire::decode(&bytes, 1 << 24).expect("reads back");
-        let rules = Rules { group: &self.group, config: &self.config, verifier: &self.verifier };
-        let checked = Verified::check(from, message, &rules).expect("a correct replica's messages pass");
+        let checked =
+            Verified::check(from, message, &self.rules()).expect("a correct replica's messages pass");
         self.step(to, EngineEvent::Message(checked));
+    }
+
+    fn rules(&self) -> Rules<'_> {
+        Rules { group: &self.group, config: &self.config, verifier: &self.verifier }
+    }
+
+    /// Delivers the messages for which `is_held` is false, and returns the others with their receivers.
+    fn hold(&mut self, is_held: impl Fn(&Message) -> bool) -> Vec<(ReplicaId, Message)> {
+        let held = RefCell::new(Vec::new());
+        self.deliver_if(|to, message| {
+            held.borrow_mut().extend(is_held(message).then(|| (to, message.clone())));
+            !is_held(message)
+        });
+        held.into_inner()
+    }
+
+    /// A new engine of `me` that has read these records, and their decisions.
+    fn resumed(
+        &self,
+        me: usize,
+        records: Vec<RecordOf<Lanes>>,
+    ) -> Result<(Lanes, Vec<(Slot, Batch)>), Unfit> {
+        let Lanes { schedule, state, .. } = &self.replicas[me];
+        let local = LocalReplica::new(self.group.clone(), state.local.me, key(me + 1), self.verifier.clone());
+        let mut replica = Lanes::new(*schedule, local, self.config.clone());
+        let decided = replica.resume(None, records)?;
+        Ok((replica, decided))
+    }
+
+    /// Starts a replica again with these records. All messages on the way are lost.
+    fn restart(&mut self, me: usize, records: Vec<RecordOf<Lanes>>) {
+        (self.replicas[me], self.decided[me]) = self.resumed(me, records).unwrap();
+        self.queue.clear();
+        self.step(ReplicaId::at(me), EngineEvent::Start);
+    }
+
+    /// The certificate that a view has begun in this way.
+    fn certify(&self, beginning: Beginning) -> ViewCertificate {
+        let statement = ViewCertificate::statement(beginning.view, &beginning.digest(), &self.group);
+        let votes = [1, 2].map(|me| (ReplicaId::at(me), key(me + 1).sign(&statement))).to_vec();
+        ViewCertificate { beginning, votes }
     }
 
     /// Lets `ms` of time pass, fires timers, and delivers the messages that follow.
@@ -458,9 +506,7 @@ fn views_that_exclude_one_replica_after_the_other_leave_a_proposer() {
     for view in [View(3), View(4)] {
         let digests = vec![Digest::of("T", &[b"a batch that nobody has"])];
         let beginning = Beginning { view, decided: Slot(0), digests, excluded: excluded.clone() };
-        let statement = ViewCertificate::statement(view, &beginning.digest(), &net.group);
-        let votes = [1, 2].map(|me| (ReplicaId::at(me), key(me + 1).sign(&statement))).to_vec();
-        net.deliver(ReplicaId(1), ReplicaId(0), &Message::Begun(ViewCertificate { beginning, votes }));
+        net.deliver(ReplicaId(1), ReplicaId(0), &Message::Begun(net.certify(beginning)));
         assert_eq!(net.replicas[0].status().view, view);
     }
 }
@@ -579,13 +625,8 @@ fn a_late_vote_of_a_slow_core_does_not_justify_a_proposal_of_a_later_view() {
         net.step(slow, EngineEvent::Offer(entry(1, number)));
     }
     // The others left without the slow replica. Of the proposals in their view, only the second reaches it.
-    let beginning = Beginning { view: View(1), ..Beginning::default() };
-    let statement = ViewCertificate::statement(View(1), &beginning.digest(), &net.group);
-    let votes = [1, 2].map(|me| (ReplicaId::at(me), key(me + 1).sign(&statement))).to_vec();
-    for to in 0..3 {
-        let begun = Message::Begun(ViewCertificate { beginning: beginning.clone(), votes: votes.clone() });
-        net.deliver(next, ReplicaId(to), &begun);
-    }
+    let begun = Message::Begun(net.certify(Beginning { view: View(1), ..Beginning::default() }));
+    (0..3).for_each(|to| net.deliver(next, ReplicaId(to), &begun));
     for number in 1..=2 {
         net.step(next, EngineEvent::Offer(entry(2, number)));
     }

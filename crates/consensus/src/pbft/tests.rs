@@ -19,6 +19,7 @@ use crate::verified::{Rules, Verified};
 use crate::view_change_votes::ViewChangeVote;
 
 mod reads;
+mod restarts;
 mod views;
 mod voting;
 
@@ -48,6 +49,7 @@ struct Net {
     queue: VecDeque<(ReplicaId, ReplicaId, Message)>,
     timers: BTreeMap<(ReplicaId, EngineTimer), u64>,
     decided: Vec<Vec<(Slot, Batch)>>,
+    records: Vec<Vec<RecordOf<Pbft>>>,
     reports: Vec<(ReplicaId, EngineObservation)>,
     cut: Vec<ReplicaId>,
     config: Config,
@@ -63,6 +65,7 @@ impl Net {
             queue: VecDeque::new(),
             timers: BTreeMap::new(),
             decided: vec![Vec::new(); 4],
+            records: vec![Vec::new(); 4],
             reports: Vec::new(),
             cut: Vec::new(),
             config,
@@ -95,10 +98,8 @@ impl Net {
                     self.timers.remove(&(me, timer));
                 }
                 EngineEffect::Report(observation) => self.reports.push((me, observation)),
-                EngineEffect::Persist(_)
-                | EngineEffect::Attest(_)
-                | EngineEffect::Offered { .. }
-                | EngineEffect::NeedState { .. } => {}
+                EngineEffect::Persist(record) => self.records[me.index()].push(record),
+                EngineEffect::Attest(_) | EngineEffect::Offered { .. } | EngineEffect::NeedState { .. } => {}
             }
         }
         if let Some(slot) = executed {
@@ -686,4 +687,32 @@ fn reserved_slots_take_only_system_commands_until_a_state_with_all_requests_is_c
     net.pass(5_000);
     assert_eq!((last(&net), net.entries(2).len()), (Some(Slot(60)), 1));
     net.assert_agreement();
+}
+
+#[test]
+fn a_lost_proposal_is_repeated_in_its_view() {
+    let mut net = Net::new(Config::default());
+    net.step(ReplicaId(0), EngineEvent::Offer(entry(1, 1)));
+    net.queue.clear();
+    net.pass(net.config.status_ms);
+    assert!((0..4).all(|me| net.entries(me).len() == 1 && net.replicas[me].status().view == View(0)));
+}
+
+#[test]
+fn an_answer_to_a_lagging_replica_has_the_decisions_that_fit_and_at_least_one() {
+    let mut replica = Alone::new();
+    (1..=3).for_each(|slot| replica.decides(slot));
+    let bytes = decision(1).batch.bytes();
+    let count = |bytes_max| replica.0.state.ledger.decisions_after(Slot(0), bytes_max).len();
+    assert_eq!([0, 2 * bytes - 1, 2 * bytes, 9 * bytes].map(count), [1, 1, 2, 3]);
+}
+
+#[test]
+fn a_replica_without_votes_still_serves_its_decisions() {
+    let mut replica = Alone::new();
+    replica.decides(1);
+    replica.0.state.local.votes = false;
+    let message = SyncMessage::Decided(vec![decision(1)]).into();
+    let effects = replica.hears(2, SyncMessage::Fetch { after: Slot(0) }.into());
+    assert!(effects.contains(&EngineEffect::Send { to: ReplicaId(2), message }));
 }

@@ -205,4 +205,21 @@ mod tests {
         assert_eq!(core.deal(&bad), Err(Refusal::Setup));
         assert!(core.deal(&attempt(0)).is_ok());
     }
+
+    #[test]
+    fn a_core_deals_only_the_share_of_its_own_replica_and_only_by_valid_rules() {
+        let share = |index: u8| {
+            let mut bytes = [1; KEY_SHARE_BYTES];
+            bytes[..2].copy_from_slice(&[index, 0]);
+            Some(PresentShare(Arc::new(KeyShare::from_secret_bytes(&bytes).unwrap())))
+        };
+        let (own, foreign) =
+            (Attempt { share: share(1), ..attempt(0) }, Attempt { share: share(2), ..attempt(0) });
+        let bad = Attempt { setup: Setup { threshold: 4, ..own.setup.clone() }, ..own.clone() };
+        let mut core = core(1);
+        assert_eq!([core.deal(&foreign), core.deal(&bad)], [Err(Refusal::Setup), Err(Refusal::Setup)]);
+        let received: Attempt = borsh::from_slice(&borsh::to_vec(&own).unwrap()).unwrap();
+        assert!(received == own && received != foreign);
+        assert!(core.deal(&received).is_ok());
+    }
 }

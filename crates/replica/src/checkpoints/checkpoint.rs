@@ -537,4 +537,46 @@ mod tests {
         let offered = checkpoints.offer(Slot(0), None).expect("the one before");
         assert_eq!(offered.0.checkpoint.slot, Slot(8), "what this replica has at 16 is corrupted");
     }
+
+    #[test]
+    fn a_checkpoint_is_believed_upon_f_plus_one_votes_or_that_of_a_trusted_peer() {
+        let (members, mut checkpoints) = (members(), checkpoints());
+        let believed = |checkpoints: &Checkpoints, last, trusted: Option<u16>| {
+            let found = checkpoints.believed(Slot(1)..=Slot(last), trusted.map(ReplicaId), &members[0]);
+            found.map(|checkpoint| checkpoint.slot.0)
+        };
+        vote(4, &members[0], &mut checkpoints);
+        votes(&members, 4, &mut checkpoints);
+        assert_eq!(believed(&checkpoints, 20, None), None, "this replica has voted there");
+        votes(&members, 8, &mut checkpoints);
+        vote_of(&members[3], 12, &mut checkpoints);
+        assert_eq!(
+            [None, Some(2), Some(3)].map(|peer| believed(&checkpoints, 20, peer)),
+            [8, 8, 12].map(Some)
+        );
+        assert_eq!(believed(&checkpoints, 7, Some(3)), None);
+    }
+
+    #[test]
+    fn one_vote_for_another_state_disputes_a_checkpoint() {
+        let (members, mut checkpoints) = (members(), checkpoints());
+        vote(4, &members[0], &mut checkpoints);
+        votes(&members, 4, &mut checkpoints);
+        assert!(!checkpoints.is_disputed(Slot(4)));
+        checkpoints.add(
+            ReplicaId(3),
+            Checkpoint { slot: Slot(4), digest: image(5).digest() },
+            Signature([0; 64]),
+        );
+        assert!(checkpoints.is_disputed(Slot(4)));
+        assert_eq!(checkpoints.last_image().map(|last| last.digest()), Some(image(4).digest()));
+    }
+
+    #[test]
+    fn one_snapshot_more_than_there_are_faults_can_be_pinned() {
+        let mut checkpoints = checkpoints();
+        assert_eq!(checkpoints.pins_max, 2);
+        checkpoints.limit(&Config::default(), 3);
+        assert_eq!(checkpoints.pins_max, 4);
+    }
 }

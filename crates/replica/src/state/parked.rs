@@ -59,3 +59,21 @@ impl Parked {
         self.places.is_empty()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use smr_crypto::PublicKey;
+    use smr_wire::ClientId;
+    use smr_wire::client::CommandId;
+
+    use super::*;
+
+    #[test]
+    fn a_command_in_the_queue_waits_until_it_starts() {
+        let (mut parked, key) = (Parked::default(), (ClientId(PublicKey([1; 32])), CommandId::opening(1)));
+        parked.carry(key);
+        assert!(parked.contains(&key));
+        parked.start(&key);
+        assert!(!parked.contains(&key));
+    }
+}

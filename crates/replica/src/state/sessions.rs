@@ -657,4 +657,29 @@ pub(crate) mod tests {
             assert_eq!(admit(&mut sessions, second, 1), GONE, "it had no command, so it was the one to go");
         }
     }
+
+    #[test]
+    fn a_correction_replaces_a_stored_outcome_of_its_own_client_and_frees_its_room() {
+        let config = Config { session_reply_bytes_max: 10, ..Config::default() };
+        let (mut sessions, id) = with_session(4);
+        let about = |number| CommandId { session: id, number: RequestNumber(number) };
+        sessions.ended(id, RequestNumber(1), &answer("0123456789"), &config);
+        sessions.correct(client(2), about(1), &answer("other"), &config);
+        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("0123456789"));
+        sessions.correct(CLIENT, about(1), &answer("right"), &config);
+        sessions.ended(id, RequestNumber(2), &answer("fits!"), &config);
+        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("right"));
+        assert!(!sessions.lacks_outcome(about(1)));
+        sessions.purge(&sessions.stored_replies());
+        assert!(sessions.lacks_outcome(about(1)) && sessions.iter().all(|session| session.reply_bytes == 0));
+    }
+
+    #[test]
+    fn a_session_stores_one_window_of_outcomes() {
+        let (mut sessions, id) = with_session(4);
+        (1..=5)
+            .for_each(|number| sessions.ended(id, RequestNumber(number), &answer("x"), &Config::default()));
+        let outcomes = [1, 2].map(|number| sessions.outcome(id, RequestNumber(number)));
+        assert_eq!(outcomes, [Outcome::Refused(Refusal::Stale), answer("x")]);
+    }
 }

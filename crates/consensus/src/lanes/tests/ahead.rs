@@ -12,16 +12,12 @@ fn net(kind: (FaultModel, Schedule)) -> Net {
 }
 
 fn paxos() -> Net {
-    net((FaultModel::Crash, Schedule::Stable))
+    net(PAXOS)
 }
 
 /// Starts the primary again with these records. Its unsent messages are lost.
 fn restart(net: &mut Net, records: Vec<RecordOf<Lanes>>) {
-    let local = net.replicas[0].state.local.clone();
-    net.replicas[0] = Lanes::new(Schedule::Stable, local, net.config.clone());
-    net.decided[0] = net.replicas[0].resume(None, records).unwrap();
-    net.queue.clear();
-    net.step(PRIMARY, EngineEvent::Start);
+    net.restart(0, records);
     net.step(PRIMARY, EngineEvent::ProposeAhead);
 }
 
@@ -103,8 +99,7 @@ fn only_paxos_proposes_ahead_and_trusted_cores_must_sign_each_proposal() {
         (0..3).for_each(|me| net.offer(me, entry(1, u64::from(me) + 1)));
         assert_eq!(net.entries(0).len(), 3);
         assert!(!net.records.concat().iter().any(|record| matches!(record, Record::ProposesAhead(_))));
-        let rules = Rules { group: &net.group, config: &net.config, verifier: &net.verifier };
         let unsigned = Message::Propose { view: View(0), batches: vec![(Slot(9), Batch::nil())] };
-        assert_eq!(Verified::check(PRIMARY, unsigned, &rules).is_ok(), kind.0 == FaultModel::Crash);
+        assert_eq!(Verified::check(PRIMARY, unsigned, &net.rules()).is_ok(), kind.0 == FaultModel::Crash);
     }
 }

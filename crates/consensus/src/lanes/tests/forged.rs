@@ -4,7 +4,6 @@ use super::*;
 use crate::refused::Refused;
 use crate::trusted_core::Register;
 
-const KIND: (FaultModel, Schedule) = (FaultModel::Hybrid, Schedule::Stable);
 const AUTHOR: usize = 1;
 const TO: View = View(3);
 
@@ -20,10 +19,7 @@ fn proposed(by: u16, view: u64, item: Item) -> Ground {
 
 /// A view that has begun with these batches, from slot 1 on.
 fn begun(net: &Net, view: u64, digests: Vec<Digest>) -> ViewCertificate {
-    let beginning = Beginning { view: View(view), digests, ..Beginning::default() };
-    let statement = ViewCertificate::statement(beginning.view, &beginning.digest(), &net.group);
-    let votes = [1, 2].map(|me| (ReplicaId::at(me), key(me + 1).sign(&statement))).to_vec();
-    ViewCertificate { beginning, votes }
+    net.certify(Beginning { view: View(view), digests, ..Beginning::default() })
 }
 
 /// The view change of a replica that has voted for the first proposal of view 0.
@@ -51,11 +47,10 @@ fn honest(net: &mut Net) -> ViewChange {
 
 /// Checks an honest view change that its author has edited, and signed again.
 fn check(edit: impl Fn(&mut ViewChange, &Net)) -> Result<(), Refused> {
-    let mut net = Net::new(KIND);
+    let mut net = Net::new(MINBFT);
     let mut change = honest(&mut net);
     edit(&mut change, &net);
-    let rules = Rules { group: &net.group, config: &net.config, verifier: &net.verifier };
-    change.signed(&net.replicas[AUTHOR].state.local).check(&rules)
+    change.signed(&net.replicas[AUTHOR].state.local).check(&net.rules())
 }
 
 fn vote(view: u64, item: Item) -> Option<Register> {
@@ -77,10 +72,9 @@ fn a_host_can_neither_hide_nor_change_the_vote_of_its_core() {
 
 #[test]
 fn a_peer_cannot_change_the_view_change_of_another() {
-    let mut net = Net::new(KIND);
+    let mut net = Net::new(MINBFT);
     let change = ViewChange { blames: Some(ReplicaId(0)), ..honest(&mut net) };
-    let rules = Rules { group: &net.group, config: &net.config, verifier: &net.verifier };
-    assert_eq!(change.check(&rules), Err(Refused::Signature));
+    assert_eq!(change.check(&net.rules()), Err(Refused::Signature));
 }
 
 #[test]
@@ -113,7 +107,7 @@ fn a_view_change_shows_only_earlier_views_that_a_quorum_has_begun() {
 
 #[test]
 fn a_vote_counts_only_for_the_batch_of_the_beginning_or_of_the_proposer() {
-    let mut net = Net::new(KIND);
+    let mut net = Net::new(MINBFT);
     let (named, later) = (item(1, b"a"), item(2, b"b"));
     let change = ViewChange { views: vec![begun(&net, 1, vec![named.digest])], ..honest(&mut net) };
     let is_right = |view, item, ground| {

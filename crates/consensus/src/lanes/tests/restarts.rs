@@ -1,0 +1,128 @@
+//! What a replica knows after a restart.
+
+use super::views::{batch, interrupted, is_body};
+use super::*;
+use crate::record::{FOREIGN, Seal};
+
+/// All that binds a replica.
+fn promised(replica: &Lanes) -> impl PartialEq + std::fmt::Debug + use<> {
+    let Lanes { state, registers, beginning, .. } = replica;
+    let open = registers.lanes().iter().flatten().filter(|vote| vote.item.slot > replica.decided());
+    let has_announced = registers.begun() == registers.floor();
+    let proposed = replica.proposed.max(replica.decided()).max(beginning.bound());
+    let view = (state.view, state.installed, beginning.clone(), registers.floor(), has_announced);
+    (view, replica.decided(), open.copied().collect::<Vec<_>>(), proposed)
+}
+
+/// Delivers all messages. Before each, all replicas must be able to resume with what they have promised.
+fn deliver_and_resume(net: &mut Net) {
+    while let Some((from, to, message)) = net.queue.pop_front() {
+        for (me, replica) in net.replicas.iter().enumerate() {
+            let all = net.records[me].clone();
+            let of_slots = all.iter().filter(|record| record.slot().is_some()).cloned().collect();
+            // A store writes the standing records again, and then deletes their earlier copies.
+            let (again, pruned) = ([all.clone(), replica.standing()], [of_slots, replica.standing()]);
+            for records in [all, again.concat(), pruned.concat()] {
+                let (resumed, decided) = net.resumed(me, records).unwrap();
+                assert_eq!((promised(&resumed), &decided), (promised(replica), &net.decided[me]));
+            }
+        }
+        if !net.cut.contains(&from) && !net.cut.contains(&to) {
+            net.deliver(from, to, &message);
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_restarts_at_any_point_of_a_view_change_keeps_its_promises() {
+    for voter in [1, 2] {
+        let mut net = interrupted(voter);
+        deliver_and_resume(&mut net);
+        net.step(ReplicaId(1), EngineEvent::Offer(entry(1, 2)));
+        net.step(ReplicaId(1), EngineEvent::Resign);
+        deliver_and_resume(&mut net);
+        assert_eq!((net.replicas[2].status().view, net.entries(2).len()), (View(2), 2));
+    }
+}
+
+#[test]
+fn a_replica_that_restarts_between_views_sends_its_view_change_again() {
+    let mut net = interrupted(1);
+    net.hold(|message| matches!(message, Message::ViewChange(_)));
+    net.restart(2, net.records[2].clone());
+    net.deliver_all();
+    assert_eq!(net.entries(2), [entry(1, 1).digest()]);
+}
+
+#[test]
+fn a_batch_is_stored_once_and_before_its_beginning_is_acknowledged() {
+    let mut net = interrupted(1);
+    let named = batch(&net, 1);
+    net.hold(|message| matches!(message, Message::Acknowledge { .. }));
+    for (me, held) in [(1, 0), (2, 1)] {
+        let (resumed, _) = net.resumed(me, net.records[me].clone()).unwrap();
+        assert_eq!(resumed.state.body(Slot(1), &named.digest()), Some(named.clone()));
+        assert_eq!(net.records[me].iter().filter(|it| matches!(it, Record::Held { .. })).count(), held);
+    }
+}
+
+#[test]
+fn a_stored_decision_has_its_batch_unless_a_stored_vote_has_it() {
+    for kind in [PAXOS, MINBFT] {
+        let mut net = Net::new(kind);
+        net.cut = vec![ReplicaId(2)];
+        net.offer(0, entry(1, 1));
+        net.cut.clear();
+        net.pass(2_000);
+        for (me, has_batch) in [(1, kind == MINBFT), (2, true)] {
+            let Some(Record::Decided { batch, .. }) = net.records[me].last() else { panic!("no decision") };
+            assert_eq!(batch.is_some(), has_batch);
+            assert_eq!(net.resumed(me, net.records[me].clone()).unwrap().1, net.decided[me]);
+        }
+    }
+}
+
+#[test]
+fn a_batch_with_a_vote_outlasts_the_proposal_of_a_later_view() {
+    let mut net = interrupted(1);
+    let voted = batch(&net, 1);
+    net.hold(is_body);
+    let later = batch(&net, 2);
+    let begun = net.certify(Beginning { view: View(3), ..Beginning::default() });
+    net.deliver(ReplicaId(0), ReplicaId(1), &Message::Begun(begun));
+    net.deliver(
+        ReplicaId(0),
+        ReplicaId(1),
+        &Message::Propose { view: View(3), batches: vec![(Slot(1), later)] },
+    );
+    assert_eq!(net.replicas[1].state.body(Slot(1), &voted.digest()), Some(voted));
+}
+
+#[test]
+fn records_may_repeat_but_not_lack_a_batch_or_more_decisions_than_the_window_holds() {
+    let mut net = Net::with_window(PAXOS, 1);
+    (1..=3).for_each(|number| net.offer(0, entry(1, number)));
+    let decided = |records: Vec<_>| net.resumed(1, records).map(|(_, decided)| decided.len());
+    let all = net.records[1].clone();
+    assert_eq!(decided([all.clone(), all.clone()].concat()), Ok(3));
+    assert_eq!(decided(all[1..].to_vec()), Err(Unfit("a decided batch is missing")));
+    let last = net.replicas[1].decision(Slot(3), net.decided[1][2].1.clone()).unwrap();
+    assert_eq!(decided(vec![last]), Err(Unfit("a decision is missing")));
+}
+
+#[test]
+fn a_seal_is_stored_once_and_ends_votes_and_decisions_also_after_a_restart() {
+    let mut net = Net::new(MINBFT);
+    net.offer(0, entry(1, 1));
+    let seal = Seal { configuration: ConfigurationNumber(0), slot: Slot(0), order: None };
+    let before = net.records[2].len();
+    (0..2).for_each(|_| net.step(ReplicaId(2), EngineEvent::Seal(seal)));
+    let stored = vec![Record::Sealed(Seal { slot: Slot(1), ..seal })];
+    assert_eq!((&net.records[2][before..], net.replicas[2].standing()), (&stored[..], stored.clone()));
+
+    net.restart(2, net.records[2].clone());
+    net.offer(0, entry(1, 2));
+    net.pass(2_000);
+    assert_eq!((net.entries(0).len(), net.entries(2).len(), net.replicas[2].read_index()), (2, 1, None));
+    assert_eq!(Net::new(PAXOS).resumed(2, stored).err(), Some(FOREIGN));
+}
