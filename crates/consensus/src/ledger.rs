@@ -316,8 +316,10 @@ mod tests {
         assert_eq!((filled(&ledger), ledger.is_reserved(Slot(4))), (4, false));
         ledger.stabilise(checkpoint(3));
         assert_eq!((filled(&ledger), ledger.is_reserved(Slot(5))), (4, true));
-        ledger.stabilise(checkpoint(5));
-        assert_eq!(filled(&ledger), 6);
+        for slot in [4, 5] {
+            ledger.stabilise(checkpoint(slot));
+            assert_eq!((filled(&ledger), ledger.stable()), (6, Some(&checkpoint(slot))));
+        }
     }
 
     #[test]
@@ -347,5 +349,11 @@ mod tests {
         assert_eq!((ledger.checkpoints().0, ledger.decided()), (Slot(20), Slot(16)));
         assert!(ledger.install(checkpoint(24)));
         assert_eq!(ledger.checkpoints(), (Slot(24), Slot(24)));
+    }
+
+    #[test]
+    fn proposals_run_ahead_of_execution_by_the_backlog() {
+        let ledger: Ledger<(), ()> = Ledger::new(&Config { backlog_slots_max: 2, ..Config::default() });
+        assert_eq!([2, 3].map(|slot| ledger.may_propose(Slot(slot))), [true, false]);
     }
 }

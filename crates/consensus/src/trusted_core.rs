@@ -327,4 +327,13 @@ mod tests {
         assert_eq!(core.apply(&endorse(2, &[item(1, "b")])), Ok(()), "a later view may vote again");
         assert_eq!(core.lanes()[1].map(|last| last.view), Some(View(2)));
     }
+
+    #[test]
+    fn one_request_has_a_limited_number_of_votes_and_no_two_for_one_slot() {
+        let mut core = Registers::new(ConfigurationNumber(0), 64);
+        assert_eq!(core.apply(&endorse(0, &[item(1, "a"), item(1, "b")])), Err(Refusal::Shape));
+        let too_many: Vec<Item> = (1..).take(ITEMS_MAX + 1).map(|slot| item(slot, "a")).collect();
+        assert_eq!(core.apply(&endorse(0, &too_many)), Err(Refusal::Shape));
+        assert_eq!(core.apply(&endorse(0, &too_many[1..])), Ok(()));
+    }
 }

@@ -155,6 +155,13 @@ mod tests {
     }
 
     #[test]
+    fn an_own_vote_is_repeated_until_its_view_has_begun() {
+        let (mut votes, own) = (ViewChangeVotes::default(), ViewChangeVote::sign(&local(1), View(2)));
+        votes.add(own.clone());
+        assert_eq!([1, 2].map(|view| votes.to_show(&local(1), View(view), true)), [vec![own], vec![]]);
+    }
+
+    #[test]
     fn waiting_grows_to_a_bound_and_recovers() {
         let mut backoff = Backoff::default();
         for _ in 0..20 {

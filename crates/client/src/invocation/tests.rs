@@ -7,6 +7,7 @@ use crate::outcome::{Certified, Lie};
 use smr_crypto::threshold::ServiceSignature;
 use smr_crypto::{Digest, Verifier, merkle};
 use smr_wire::client::{EXPIRED, FromContact, NO_RIGHTS, ProofKind, READS_ONLY, SESSION_KEPT_MS, STATE_FULL};
+use smr_wire::stream::Push;
 use smr_wire::{Hint, Outcome, Refusal, Reply, ReplyProof, Slot};
 
 /// Stands for the key of the service: a signature is a digest that only this file computes.
@@ -289,9 +290,10 @@ fn parts(reply: &mut Reply) -> (&mut Slot, &mut merkle::Path, &mut ServiceSignat
 
 #[test]
 fn an_altered_reply_is_refused_and_the_request_goes_to_another_contact() {
-    let tampers: [(Tamper, Lie); 7] = [
+    let tampers: [(Tamper, Lie); 8] = [
         (|reply| reply.outcome = answer("forged"), Lie::Signature),
         (|reply| reply.about = at(2), Lie::Signature),
+        (|reply| reply.about = at(3), Lie::NeverAsked),
         (|reply| reply.about = at(9), Lie::NeverAsked),
         (|reply| parts(reply).1.siblings.clear(), Lie::Path),
         (|reply| parts(reply).2.0[3] ^= 1, Lie::Signature),
@@ -549,6 +551,12 @@ fn only_commands_of_a_session_can_be_asked_again() {
         assert_eq!(bench.done(), [(7, Err(Failure::Unknown(Box::new(bad))))]);
         assert_eq!(bench.requests(), []);
     }
+    let largest = vec![0; exchange::command_bytes_max(&Config::default())];
+    bench.step([Event::Again {
+        ticket: Ticket(7),
+        unknown: Unknown { command: largest, ..unknown(SESSION, 5) },
+    }]);
+    assert_eq!(bench.requests().len(), 1);
 }
 
 #[test]
@@ -1013,4 +1021,37 @@ fn a_call_with_a_short_limit_ends_in_time_behind_calls_with_longer_ones() {
     bench.step([Event::CallWithin { ticket: Ticket(3), command: Vec::new(), limit_ms: 100 }]);
     bench.pass(101);
     assert!(matches!(bench.done()[..], [(3, Err(Failure::Unreachable { .. }))]), "{:?}", bench.done());
+}
+
+#[test]
+fn a_runtime_without_reply_keys_drives_the_client_with_events() {
+    let (mut bench, mut effects) = (Bench::new(Config::default(), 1), Vec::new());
+    bench.client.step(Timestamp(bench.clock), [call(1)], &mut effects);
+    assert_eq!(effects[0], Effect::Connect(A));
+}
+
+#[test]
+fn stale_reads_leave_one_in_a_request_and_one_window_at_a_time() {
+    let mut bench = Bench::new(Config { window: 3, ..Config::default() }, 1);
+    bench.client = bench.client.for_stale_reads();
+    bench.step((1..=5).map(call));
+    bench.connect_all();
+    let sent: Vec<Vec<u64>> = bench.requests().iter().map(|(_, request)| numbers(request)).collect();
+    assert_eq!(sent, [[1], [2], [3]]);
+}
+
+#[test]
+fn a_push_under_the_service_key_is_verified_and_handed_over() {
+    let mut bench = Bench::open(Config::default(), 1);
+    let push = Push { stream: "news".into(), events: Vec::new(), last: 7 };
+    let pushed = (Push::about(Slot(5)), Outcome::Answer(borsh::to_vec(&push).unwrap()));
+    bench.say(A, block(Push::CLIENT, 5, &[pushed]));
+    assert_eq!(bench.client.take_pushes(), [push]);
+}
+
+#[test]
+fn an_obstacle_is_the_same_with_and_without_the_time_until_the_outcome_is_certain() {
+    let silent = Trouble::Silence;
+    let expires = Trouble::Expires { within_ms: 1, last: Some(Box::new(silent.clone())) };
+    assert_eq!([silent.obstacle(), expires.obstacle()], [Some(&silent); 2]);
 }

@@ -383,6 +383,13 @@ mod tests {
     }
 
     #[test]
+    fn the_coordinator_is_blamed_while_a_slot_of_its_beginning_is_open() {
+        let begun = Beginning { view: View(1), digests: vec![Digest::default()], ..Beginning::default() };
+        let views = vec![ViewCertificate { beginning: begun, votes: Vec::new() }];
+        assert_eq!(excluded(&beginning([ViewChange { views, ..change(1, None) }, change(2, None)])), [1]);
+    }
+
+    #[test]
     fn only_the_coordinator_can_blame_a_slow_replica() {
         let out = |of_coordinator, of_other| {
             let changes = [(1, of_coordinator), (2, of_other)];

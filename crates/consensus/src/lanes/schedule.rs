@@ -114,4 +114,11 @@ mod tests {
         let known = |bound| exclude(&out, ReplicaId(0), Slot(bound), 4, 1).len();
         assert_eq!([known(5 + 511), known(5 + 512)], [2, 1]);
     }
+
+    #[test]
+    fn an_exclusion_that_ends_at_the_bound_does_not_count_among_the_f() {
+        let out = |replica, until| Exclusion { replica: ReplicaId(replica), until: Slot(until), again: 0 };
+        let after = exclude(&[out(2, 10), out(1, 12)], ReplicaId(0), Slot(10), 4, 1);
+        assert_eq!(after, [out(2, 10), out(1, 10), out(0, 14)]);
+    }
 }

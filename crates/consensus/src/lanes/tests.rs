@@ -298,6 +298,9 @@ fn a_window_of_one_slot_is_enough_wherever_something_waits() {
 fn a_primary_that_is_about_to_end_is_replaced_only_if_it_is_the_one_proposer() {
     for kind @ (_, schedule) in FAMILY {
         let mut net = Net::new(kind);
+        net.deliver_all();
+        net.step(ReplicaId(1), EngineEvent::Resign);
+        assert!(net.queue.is_empty(), "{kind:?}: it is a backup, or one proposer of three");
         net.step(ReplicaId(0), EngineEvent::Resign);
         net.deliver_all();
         let view = View(u64::from(schedule == Schedule::Stable));
@@ -562,6 +565,7 @@ fn a_core_in_a_new_configuration_has_no_votes_and_never_returns_to_an_earlier_on
     assert!(core.registers().lanes().iter().any(Option::is_some));
     assert!(core.attest(&Operation::Advance { to: ConfigurationNumber(2) }).is_ok());
     assert_eq!(core.registers(), &Registers::new(ConfigurationNumber(2), net.config.window_slots));
+    assert_eq!(core.registers().configuration(), ConfigurationNumber(2));
     for to in [0, 1, 2] {
         let again = core.attest(&Operation::Advance { to: ConfigurationNumber(to) });
         assert_eq!(again, Err(Refusal::Configuration), "to {to}");

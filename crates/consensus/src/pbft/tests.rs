@@ -15,7 +15,7 @@ use crate::protocol::{
     Barrier, EngineEffect, EngineEffects, EngineEvent, EngineInput, EngineObservation, EngineTimer, Protocol,
 };
 use crate::quorum::{Ballot, Phase};
-use crate::verified::{Rules, Verified};
+use crate::verified::{Rules, Verified, Verify as _};
 use crate::view_change_votes::ViewChangeVote;
 
 mod reads;
@@ -708,11 +708,39 @@ fn an_answer_to_a_lagging_replica_has_the_decisions_that_fit_and_at_least_one() 
 }
 
 #[test]
-fn a_replica_without_votes_still_serves_its_decisions() {
+fn a_replica_without_votes_serves_its_decisions_and_asks_for_a_state_if_the_others_are_pruned() {
     let mut replica = Alone::new();
     replica.decides(1);
     replica.0.state.local.votes = false;
     let message = SyncMessage::Decided(vec![decision(1)]).into();
-    let effects = replica.hears(2, SyncMessage::Fetch { after: Slot(0) }.into());
-    assert!(effects.contains(&EngineEffect::Send { to: ReplicaId(2), message }));
+    let fetch: Message = SyncMessage::Fetch { after: Slot(0) }.into();
+    assert!(fetch.asks_for_much() && !Message::asks_for_much(&message));
+    assert!(replica.hears(2, fetch).contains(&EngineEffect::Send { to: ReplicaId(2), message }));
+
+    let checkpoint = Checkpoint { slot: Slot(50), digest: Digest::default() };
+    replica.hears(2, SyncMessage::Status { view: View(0), installed: true, decided: checkpoint.slot }.into());
+    (0..2).for_each(|_| replica.step(EngineEvent::Timer(EngineTimer::Status)));
+    let votes =
+        (0..3).map(|i| (ReplicaId(i), local(i).sign(&checkpoint.statement(&local(i).group)))).collect();
+    let effects = replica.hears(2, SyncMessage::Pruned(CheckpointCertificate { checkpoint, votes }).into());
+    assert!(effects.contains(&EngineEffect::NeedState { base: checkpoint.slot }));
+}
+
+#[test]
+fn a_backup_forwards_its_entries_again_when_it_first_hears_the_primary() {
+    let mut replica = Alone::new();
+    replica.step(EngineEvent::Offer(entry(1, 1)));
+    let status = SyncMessage::Status { view: View(0), installed: true, decided: Slot(0) };
+    let forward =
+        EngineEffect::Send { to: ReplicaId(0), message: SyncMessage::Forward(vec![entry(1, 1)]).into() };
+    let forwards = [2, 0, 0].map(|from| replica.hears(from, status.clone().into()).contains(&forward));
+    assert_eq!(forwards, [false, true, false]);
+}
+
+#[test]
+fn tuning_changes_each_setting_that_it_names() {
+    let mut replica = Alone::new();
+    replica.step(EngineEvent::Tune(crate::Tuning { slow_turn_ms: 7, pipeline_slots: 3, ..TUNING }));
+    let Config { patience_ms, new_view_ms, slow_turn_ms, pipeline_slots, .. } = replica.0.state.config;
+    assert_eq!((patience_ms, new_view_ms, slow_turn_ms, pipeline_slots), (900, 1800, 7, 3));
 }

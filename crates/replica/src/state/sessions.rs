@@ -428,6 +428,7 @@ pub(crate) mod tests {
         assert_eq!(id(Version::V0_2_0, 7, 3), SessionId::opened(Slot(1), 3));
         assert!(!id(Version::V0_2_0, 7, last).is_of_0_3());
         assert_ne!(id(Version::V0_3_0, 7, 3), id(Version::V0_3_0, 8, 3));
+        assert_eq!(id(Version::V0_3_0, 255, 3), SessionId::opened(Slot(1), 49_154), "stored logs rely on it");
         for history in 0..=u8::MAX {
             let [first, last] = [0, last].map(|index| id(Version::V0_3_0, history, index));
             assert!(first.is_of_0_3() && last.is_of_0_3());

@@ -192,3 +192,36 @@ fn acknowledgements_are_no_verbs_and_share_a_request() {
     bench.step(commands.map(|command| Event::Call { ticket: Ticket(1), command }));
     assert_eq!(bench.requests().len(), 1);
 }
+
+#[test]
+fn a_path_that_does_not_fit_its_tree_is_a_lie() {
+    let mut bench = Bench::cosigning();
+    let request = bench.send(&["put"]).remove(0);
+    let ContactFrame::Cosigned(mut reply) = written(&request, 1, 2) else { unreachable!() };
+    let CosignedProof::Block(branch) = &mut reply.proof else { unreachable!() };
+    branch.path.siblings.push(Digest::default());
+    bench.hear(ContactFrame::Cosigned(reply));
+    assert!(bench.has_found(Lie::Path));
+}
+
+#[test]
+fn a_channel_of_an_earlier_protocol_brings_no_reply_keys_and_nothing_under_them() {
+    let request = Bench::cosigning().send(&["put"]).remove(0);
+    for frame in [ContactFrame::ReplyKeys(certificate(Epoch(1))), written(&request, 1, 2)] {
+        let mut bench = Bench::timed(Config::default(), 1);
+        bench.hear(frame);
+        assert!(bench.has_found(Lie::Unproven));
+    }
+}
+
+#[test]
+fn a_command_that_is_asked_for_again_may_need_the_service_key() {
+    let (mut bench, accepts) = (Bench::cosigning(), Accepts::ServiceKey);
+    bench.advance([Input::Again {
+        ticket: Ticket(1),
+        unknown: unknown(SESSION, 5),
+        limit_ms: 2000,
+        accepts,
+    }]);
+    assert_eq!(bench.accepted(), [accepts]);
+}

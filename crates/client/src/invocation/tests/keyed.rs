@@ -104,3 +104,13 @@ fn a_command_keeps_its_key_when_it_is_asked_for_again_also_by_another_run_of_the
         assert_eq!(bench.sent(), (1, KeyHeader { deadline_ms, ..first }));
     }
 }
+
+#[test]
+fn a_command_of_another_session_is_asked_for_without_a_deadline_unless_it_has_a_key() {
+    let with_header = KeyHeader::new(IdempotencyKey::of(b"a"), 0).before(b"pay");
+    for (session, command) in [(LATER, b"pay".to_vec()), (SessionId(78), with_header)] {
+        let mut bench = Bench::timed(Config::default(), 1);
+        bench.step([Event::Again { ticket: Ticket(2), unknown: Unknown { command, ..unknown(session, 1) } }]);
+        assert!(matches!(bench.requests()[0].1.call, Call::Commands { .. }));
+    }
+}

@@ -102,3 +102,14 @@ fn a_peer_may_miss_only_members_and_requests_for_decisions_ask_for_much() {
         Message::from(SyncMessage::Fetch { after: Slot(0) }).asks_for_much() && !misses(2).asks_for_much()
     );
 }
+
+#[test]
+fn a_checked_message_names_its_sender_and_the_configuration_of_the_check() {
+    let net = Net::new(PAXOS);
+    let opened = Group { opening: Some(Digest::default()), ..Group::clone(&net.group) };
+    let group = opened.renewed(ConfigurationNumber(3), Vec::new());
+    let rules = Rules { group: &group, ..net.rules() };
+    let checked = Verified::check(ReplicaId(2), Message::Nudge { slot: Slot(1) }, &rules).unwrap();
+    assert_eq!((checked.sender(), checked.configuration()), (ReplicaId(2), ConfigurationNumber(3)));
+    assert_eq!(group.opening, None, "that of the earlier configuration does not carry over");
+}

@@ -116,13 +116,36 @@ fn a_seal_is_stored_once_and_ends_votes_and_decisions_also_after_a_restart() {
     net.offer(0, entry(1, 1));
     let seal = Seal { configuration: ConfigurationNumber(0), slot: Slot(0), order: None };
     let before = net.records[2].len();
-    (0..2).for_each(|_| net.step(ReplicaId(2), EngineEvent::Seal(seal)));
     let stored = vec![Record::Sealed(Seal { slot: Slot(1), ..seal })];
-    assert_eq!((&net.records[2][before..], net.replicas[2].standing()), (&stored[..], stored.clone()));
+    for _ in 0..2 {
+        net.step(ReplicaId(2), EngineEvent::Seal(seal));
+        assert_eq!((&net.records[2][before..], net.replicas[2].standing()), (&stored[..], stored.clone()));
+    }
 
     net.restart(2, net.records[2].clone());
     net.offer(0, entry(1, 2));
     net.pass(2_000);
     assert_eq!((net.entries(0).len(), net.entries(2).len(), net.replicas[2].read_index()), (2, 1, None));
     assert_eq!(Net::new(PAXOS).resumed(2, stored).err(), Some(FOREIGN));
+}
+
+#[test]
+fn the_standing_records_name_only_the_last_view_and_an_earlier_one_changes_nothing() {
+    let mut net = interrupted(1);
+    net.deliver_all();
+    let began = Record::Began(net.replicas[2].begun[&View(1)].clone());
+    assert_eq!([0, 2].map(|me| net.replicas[me].standing()), [vec![], vec![began.clone()]]);
+    let entered = Record::Entered { view: View(1), view_votes: Vec::new() };
+    assert!(net.resumed(2, vec![began, entered.clone()]).unwrap().0.state.installed);
+    let (with_a_core, _) = Net::new(MINBFT).resumed(2, vec![entered]).unwrap();
+    assert_eq!(with_a_core.state.view, View(0), "its new core is in no view");
+}
+
+#[test]
+fn a_restarted_proposer_passes_its_turn_if_it_has_voted_in_a_later_slot() {
+    let mut net = Net::new((FaultModel::Crash, Schedule::Rotating));
+    net.offer(2, entry(1, 1));
+    let is_later = |record: &_| matches!(record, Record::Voted(vote) if vote.ballot.slot == Slot(2));
+    net.restart(1, net.records[1].iter().cloned().filter(is_later).collect());
+    assert_eq!(net.replicas[1].proposed, Slot(1));
 }

@@ -22,7 +22,7 @@ fn votes(net: &Net, me: usize) -> Vec<(u64, u64)> {
 
 /// The primary of `paxos` has proposed a batch to `voter` alone, resigned, and is gone.
 pub(super) fn interrupted(voter: u16) -> Net {
-    let mut net = Net::new(PAXOS);
+    let mut net = Net::with_window(PAXOS, 1);
     net.cut = vec![ReplicaId(0)];
     net.deliver(ReplicaId(0), ReplicaId(voter), &proposal(0, 1, batch(&net, 1)));
     (1..3).for_each(|to| net.deliver(ReplicaId(0), ReplicaId(to), &SyncMessage::Resigns(View(0)).into()));
@@ -146,4 +146,89 @@ fn no_proposal_replaces_a_batch_that_the_beginning_names() {
         net.deliver(ReplicaId(0), ReplicaId(1), &proposal(3, slot, batch(&net, 2)));
     }
     assert_eq!(votes(&net, 1), [(3, 2)]);
+}
+
+#[test]
+fn a_batch_may_be_ahead_by_one_skew_in_a_proposal_and_by_two_in_a_view_change() {
+    for (extra_ms, is_timely) in [(0, true), (1, false)] {
+        let mut net = Net::new(PAXOS);
+        let (now, skew_ms) = (net.clock, net.config.skew_max_ms);
+        let ahead = |ms| proposal(0, 1, Batch::new(now.plus_ms(ms + extra_ms), Vec::new()));
+        net.deliver(ReplicaId(0), ReplicaId(1), &ahead(skew_ms));
+        assert_eq!(votes(&net, 1).len(), usize::from(is_timely));
+
+        net.clock = now.plus_ms(2 * skew_ms);
+        net.deliver(ReplicaId(0), ReplicaId(2), &ahead(2 * skew_ms));
+        let replica = &mut net.replicas[2];
+        replica.leave(View(1));
+        replica.state.clock = now;
+        assert_eq!(replica.has_all_of(&replica.changes[&ReplicaId(2)]), is_timely);
+    }
+}
+
+#[test]
+fn a_view_change_does_not_wait_for_a_batch_that_an_installed_state_covers() {
+    for (voter, other) in [(1, 2), (2, 1)] {
+        let mut net = interrupted(voter);
+        let changes = net.hold(|message| matches!(message, Message::ViewChange(_)));
+        let checkpoint = Checkpoint { slot: Slot(1), digest: Digest::default() };
+        net.step(
+            ReplicaId(other),
+            EngineEvent::Installed(CheckpointCertificate { checkpoint, votes: vec![] }),
+        );
+        for (to, change) in changes {
+            net.deliver(ReplicaId(3 - to.0), to, &change);
+        }
+        net.hold(is_body);
+        assert!(net.replicas[1..].iter().map(Lanes::status).all(|now| now.view == View(1) && now.installed));
+    }
+}
+
+#[test]
+fn a_view_that_did_not_begin_is_followed_by_the_next() {
+    let mut net = interrupted(1);
+    let acknowledged = net.hold(|message| matches!(message, Message::Acknowledge { .. }));
+    assert_eq!(acknowledged.len(), 2, "each acknowledges once");
+    net.replicas[1..].iter_mut().for_each(|replica| replica.leave(View(2)));
+    for (to, late) in acknowledged {
+        net.deliver(ReplicaId(3 - to.0), to, &late);
+    }
+    net.pass(net.config.status_ms);
+    assert_eq!((net.replicas[1].status().view, net.entries(1)), (View(2), vec![entry(1, 1).digest()]));
+}
+
+#[test]
+fn the_latest_view_change_and_acknowledgement_of_a_peer_are_kept_until_their_view() {
+    let mut net = Net::new(PAXOS);
+    let peer = ReplicaId(2);
+    let said = [View(1), View(5)].map(|view| {
+        net.replicas[2].leave(view);
+        let digest = Digest::default();
+        let signature = key(3).sign(&ViewCertificate::statement(view, &digest, &net.group));
+        let change = Box::new(net.replicas[2].changes[&peer].clone());
+        [Message::ViewChange(change), Message::Acknowledge { view, digest, signature }]
+    });
+    said.iter().rev().flatten().for_each(|message| net.deliver(peer, ReplicaId(0), message));
+    for (view, kept) in [(View(1), Some(View(5))), (View(5), None)] {
+        let begun = Message::Begun(net.certify(Beginning { view, ..Beginning::default() }));
+        net.deliver(peer, ReplicaId(0), &begun);
+        let Lanes { changes, acknowledgements, .. } = &net.replicas[0];
+        assert_eq!(
+            [changes.get(&peer).map(|it| it.to), acknowledgements.get(&peer).map(|it| it.0)],
+            [kept; 2]
+        );
+    }
+}
+
+#[test]
+fn a_quorum_of_votes_decides_once_their_batch_has_come() {
+    let mut net = Net::new(PAXOS);
+    let (slot, batch) = (Slot(1), batch(&net, 1));
+    let items = vec![Item { slot, digest: batch.digest() }];
+    let endorsement = Arc::new(Endorsement { view: View(0), items, signature: None });
+    let vote = Message::Endorse { endorsement, batches: Vec::new() };
+    (0..2).for_each(|from| net.deliver(ReplicaId(from), ReplicaId(2), &vote));
+    assert_eq!(net.decided[2], []);
+    net.deliver(ReplicaId(1), ReplicaId(2), &SyncMessage::Body { slot, batch: batch.clone() }.into());
+    assert_eq!(net.decided[2], [(slot, batch)]);
 }

@@ -53,3 +53,13 @@ fn a_stored_decision_has_its_batch_unless_a_stored_vote_has_it() {
         |me: usize| matches!(net.records[me].last(), Some(Record::Decided { batch: Some(_), .. }));
     assert_eq!([2, 3].map(|me| (net.entries(me).len(), has_batch(me))), [(1, false), (1, true)]);
 }
+
+#[test]
+fn a_replica_stores_no_first_view_and_knows_the_votes_on_which_it_left_it() {
+    let mut replica = Pbft::new(local(1), Config::default());
+    assert_eq!(replica.standing(), []);
+    let view_votes = [2, 3].map(|author| ViewChangeVote::sign(&local(author), View(1))).to_vec();
+    let records = vec![Record::Entered { view: View(1), view_votes }];
+    replica.resume(None, records.clone()).unwrap();
+    assert_eq!(replica.standing(), records);
+}
