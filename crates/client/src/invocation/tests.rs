@@ -1024,7 +1024,7 @@ fn a_call_with_a_short_limit_ends_in_time_behind_calls_with_longer_ones() {
 }
 
 #[test]
-fn a_runtime_without_reply_keys_drives_the_client_with_events() {
+fn a_step_takes_plain_events() {
     let (mut bench, mut effects) = (Bench::new(Config::default(), 1), Vec::new());
     bench.client.step(Timestamp(bench.clock), [call(1)], &mut effects);
     assert_eq!(effects[0], Effect::Connect(A));
@@ -1054,4 +1054,32 @@ fn an_obstacle_is_the_same_with_and_without_the_time_until_the_outcome_is_certai
     let silent = Trouble::Silence;
     let expires = Trouble::Expires { within_ms: 1, last: Some(Box::new(silent.clone())) };
     assert_eq!([silent.obstacle(), expires.obstacle()], [Some(&silent); 2]);
+}
+
+#[test]
+fn a_large_reply_delays_the_repetition_of_its_request_by_the_time_of_a_slow_link() {
+    let config = Config::default();
+    let mut bench = Bench::open(config.clone(), 1);
+    bench.step([call(1), call(2)]);
+    bench.certify(A, 2, &[(at(1), Outcome::Answer(vec![7; 64_000]))]);
+    let due: Vec<u64> = bench.client.exchanges.values().map(|exchange| exchange.due.0).collect();
+    assert_eq!(due, [bench.clock + config.retry_ms + 1000]);
+}
+
+#[test]
+fn a_command_that_is_asked_for_again_stays_unknown_without_a_time_for_its_end() {
+    for is_sent in [true, false] {
+        let mut bench = Bench::timed(Config { deadline_ms: 100, ..Config::default() }, 1);
+        if !is_sent {
+            bench.step([Event::Disconnected { contact: A, why: "refused".into() }]);
+        }
+        bench.step([Event::Again { ticket: Ticket(7), unknown: unknown(SESSION, 5) }]);
+        bench.clock += 100;
+        bench.step([Event::Timer]);
+        let [(7, Err(Failure::Unknown(unknown)))] = &bench.done()[..] else { panic!("{:?}", bench.done()) };
+        assert!(
+            !matches!(unknown.last, Some(Trouble::Expires { .. })),
+            "the first call may have a later one"
+        );
+    }
 }

@@ -108,15 +108,16 @@ mod tests {
     }
 
     #[test]
-    fn an_exclusion_includes_its_last_slot_and_is_remembered_for_two_of_the_longest() {
+    fn an_exclusion_includes_its_last_slot_and_is_forgotten_long_after_it() {
         let out = exclude(&[], ReplicaId(2), Slot(1), 4, 1);
         assert_ne!(leader(Schedule::Rotating, &group_of_three(), View(0), &out, Slot(5)), ReplicaId(2));
         let known = |bound| exclude(&out, ReplicaId(0), Slot(bound), 4, 1).len();
-        assert_eq!([known(5 + 511), known(5 + 512)], [2, 1]);
+        let longest = 4 * 64;
+        assert_eq!([known(4 + 2 * longest), known(5 + 2 * longest)], [2, 1]);
     }
 
     #[test]
-    fn an_exclusion_that_ends_at_the_bound_does_not_count_among_the_f() {
+    fn an_exclusion_that_has_just_ended_does_not_count_against_the_limit() {
         let out = |replica, until| Exclusion { replica: ReplicaId(replica), until: Slot(until), again: 0 };
         let after = exclude(&[out(2, 10), out(1, 12)], ReplicaId(0), Slot(10), 4, 1);
         assert_eq!(after, [out(2, 10), out(1, 10), out(0, 14)]);

@@ -735,6 +735,8 @@ fn a_backup_forwards_its_entries_again_when_it_first_hears_the_primary() {
         EngineEffect::Send { to: ReplicaId(0), message: SyncMessage::Forward(vec![entry(1, 1)]).into() };
     let forwards = [2, 0, 0].map(|from| replica.hears(from, status.clone().into()).contains(&forward));
     assert_eq!(forwards, [false, true, false]);
+    let passed_on = replica.hears(2, SyncMessage::Forward(vec![entry(1, 1)]).into());
+    assert!(!passed_on.iter().any(|it| matches!(it, EngineEffect::Send { .. })), "it had that entry");
 }
 
 #[test]

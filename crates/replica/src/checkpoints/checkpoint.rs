@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn one_snapshot_more_than_there_are_faults_can_be_pinned() {
+    fn the_limit_of_pinned_snapshots_is_one_above_the_number_of_faults() {
         let mut checkpoints = checkpoints();
         assert_eq!(checkpoints.pins_max, 2);
         checkpoints.limit(&Config::default(), 3);

@@ -592,3 +592,6 @@ pub(super) fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
         CommandOutcome::Fault(fault) => Outcome::Fault(fault_text(fault, version)),
     }
 }
+
+#[cfg(test)]
+mod tests;

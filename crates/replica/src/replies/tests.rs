@@ -287,3 +287,12 @@ fn shares_count_again_once_their_author_is_forgiven_or_the_verdicts_are_forgotte
     shares.forget();
     assert_eq!((shares.count(statement), counted(&mut shares)), (0, [true, true]));
 }
+
+#[test]
+fn only_an_outcome_of_an_envelope_is_bound_to_its_question() {
+    let question = Question { digest: Digest([1; 32]), wants_proof: false };
+    let is_bound = |member: Member| {
+        Block::close(vec![member.clone()], [(0, question)].into()).root() != closed(vec![member]).root()
+    };
+    assert!(is_bound(member(1)) && !is_bound(with(1, Outcome::Refused(Refusal::SessionGone))));
+}

@@ -2,6 +2,7 @@
 
 use smr_wire::cosigned::{Branch, CosignedProof, CosignedReply, ReadRequest};
 use smr_wire::frames::ContactFrame;
+use smr_wire::idempotency::IdempotencyKey;
 use smr_wire::reply_keys::{ReplyKeyCertificate, ReplyKeys};
 use smr_wire::{Epoch, ReplicaId};
 
@@ -224,4 +225,12 @@ fn a_command_that_is_asked_for_again_may_need_the_service_key() {
         accepts,
     }]);
     assert_eq!(bench.accepted(), [accepts]);
+}
+
+#[test]
+fn commands_with_a_header_are_told_apart_by_their_verbs() {
+    let (mut bench, header) = (Bench::cosigning(), KeyHeader::new(IdempotencyKey::of(b"a"), 0));
+    let commands = [b"get a", b"put a"].map(|command| header.before(command));
+    bench.step(commands.map(|command| Event::Call { ticket: Ticket(1), command }));
+    assert_eq!(bench.requests().len(), 2);
 }

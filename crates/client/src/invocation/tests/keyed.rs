@@ -97,6 +97,7 @@ fn a_command_keeps_its_key_when_it_is_asked_for_again_also_by_another_run_of_the
     let (_, first) = bench.sent();
     bench.pass(10_000);
     let Failure::Unknown(unknown) = bench.failure() else { panic!("{:?}", bench.failure()) };
+    assert!(!matches!(unknown.last, Some(Trouble::Expires { .. })), "it may have joined a later call");
     for (mut bench, deadline_ms) in [(bench, 37_000), (Bench::open(Config::default(), 1), first.deadline_ms)]
     {
         bench.step([Event::Again { ticket: Ticket(2), unknown: (*unknown).clone() }]);
@@ -106,11 +107,15 @@ fn a_command_keeps_its_key_when_it_is_asked_for_again_also_by_another_run_of_the
 }
 
 #[test]
-fn a_command_of_another_session_is_asked_for_without_a_deadline_unless_it_has_a_key() {
-    let with_header = KeyHeader::new(IdempotencyKey::of(b"a"), 0).before(b"pay");
-    for (session, command) in [(LATER, b"pay".to_vec()), (SessionId(78), with_header)] {
+fn a_key_needs_both_a_header_and_a_session_of_0_3_0_to_count_when_a_command_is_asked_for_again() {
+    const EARLIER: SessionId = SessionId::opened(Slot(1), 0);
+    let (plain, with_header) = (b"pay".to_vec(), KeyHeader::new(IdempotencyKey::of(b"a"), 0).before(b"pay"));
+    for (session, command, has_key) in
+        [(LATER, &with_header, true), (LATER, &plain, false), (EARLIER, &with_header, false)]
+    {
         let mut bench = Bench::timed(Config::default(), 1);
-        bench.step([Event::Again { ticket: Ticket(2), unknown: Unknown { command, ..unknown(session, 1) } }]);
-        assert!(matches!(bench.requests()[0].1.call, Call::Commands { .. }));
+        let unknown = Unknown { command: command.clone(), ..unknown(session, 1) };
+        bench.step([Event::Again { ticket: Ticket(2), unknown }]);
+        assert_eq!(matches!(bench.requests()[0].1.call, Call::TimedCommands { .. }), has_key);
     }
 }

@@ -93,23 +93,29 @@ fn a_new_view_needs_a_quorum_of_valid_view_changes_that_the_core_of_its_coordina
 }
 
 #[test]
-fn a_peer_may_miss_only_members_and_requests_for_decisions_ask_for_much() {
+fn a_peer_can_report_only_a_member_as_absent() {
     let net = Net::new(PAXOS);
-    let misses = |peer| Message::from(SyncMessage::Misses(ReplicaId(peer)));
-    let verdicts = [2, 3].map(|peer| misses(peer).verify(ReplicaId(0), &net.rules()));
-    assert_eq!(verdicts, [Ok(()), Err(Refused::Shape)]);
-    assert!(
-        Message::from(SyncMessage::Fetch { after: Slot(0) }).asks_for_much() && !misses(2).asks_for_much()
-    );
+    let check = |peer| Message::from(SyncMessage::Misses(ReplicaId(peer))).verify(ReplicaId(0), &net.rules());
+    assert_eq!([2, 3].map(check), [Ok(()), Err(Refused::Shape)]);
+}
+
+#[test]
+fn a_request_for_decisions_counts_as_one_with_a_large_answer() {
+    let messages = [SyncMessage::Fetch { after: Slot(0) }, SyncMessage::Resigns(View(0))];
+    assert_eq!(messages.map(|message| Message::from(message).asks_for_much()), [true, false]);
 }
 
 #[test]
 fn a_checked_message_names_its_sender_and_the_configuration_of_the_check() {
     let net = Net::new(PAXOS);
-    let opened = Group { opening: Some(Digest::default()), ..Group::clone(&net.group) };
-    let group = opened.renewed(ConfigurationNumber(3), Vec::new());
+    let group = net.group.renewed(ConfigurationNumber(3), Vec::new());
     let rules = Rules { group: &group, ..net.rules() };
     let checked = Verified::check(ReplicaId(2), Message::Nudge { slot: Slot(1) }, &rules).unwrap();
     assert_eq!((checked.sender(), checked.configuration()), (ReplicaId(2), ConfigurationNumber(3)));
-    assert_eq!(group.opening, None, "that of the earlier configuration does not carry over");
+}
+
+#[test]
+fn the_first_state_of_a_configuration_is_not_that_of_the_next() {
+    let group = Group { opening: Some(Digest::default()), ..Group::clone(&group_of_three()) };
+    assert_eq!(group.renewed(ConfigurationNumber(3), Vec::new()).opening, None);
 }

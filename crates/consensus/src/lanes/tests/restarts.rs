@@ -99,7 +99,7 @@ fn a_batch_with_a_vote_outlasts_the_proposal_of_a_later_view() {
 }
 
 #[test]
-fn records_may_repeat_but_not_lack_a_batch_or_more_decisions_than_the_window_holds() {
+fn repeated_records_do_no_harm_and_missing_ones_stop_the_replica() {
     let mut net = Net::with_window(PAXOS, 1);
     (1..=3).for_each(|number| net.offer(0, entry(1, number)));
     let decided = |records: Vec<_>| net.resumed(1, records).map(|(_, decided)| decided.len());
@@ -147,5 +147,6 @@ fn a_restarted_proposer_passes_its_turn_if_it_has_voted_in_a_later_slot() {
     net.offer(2, entry(1, 1));
     let is_later = |record: &_| matches!(record, Record::Voted(vote) if vote.ballot.slot == Slot(2));
     net.restart(1, net.records[1].iter().cloned().filter(is_later).collect());
-    assert_eq!(net.replicas[1].proposed, Slot(1));
+    let passes = |message: &_| matches!(message, Message::Endorse { batches, .. } if batches[..] == [(Slot(1), Batch::nil())]);
+    assert!(!net.hold(passes).is_empty());
 }

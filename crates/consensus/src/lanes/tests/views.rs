@@ -232,3 +232,13 @@ fn a_quorum_of_votes_decides_once_their_batch_has_come() {
     net.deliver(ReplicaId(1), ReplicaId(2), &SyncMessage::Body { slot, batch: batch.clone() }.into());
     assert_eq!(net.decided[2], [(slot, batch)]);
 }
+
+#[test]
+fn a_peer_on_its_way_to_a_later_view_helps_to_start_the_deadline_of_this_one() {
+    let mut net = Net::new(PAXOS);
+    let (me, peer) = (ReplicaId(0), ReplicaId(2));
+    net.replicas[0].leave(View(1));
+    net.replicas[2].leave(View(2));
+    net.deliver(peer, me, &Message::ViewChange(Box::new(net.replicas[2].changes[&peer].clone())));
+    assert!(net.timers.contains_key(&(me, EngineTimer::NewView)));
+}

@@ -55,9 +55,9 @@ fn a_stored_decision_has_its_batch_unless_a_stored_vote_has_it() {
 }
 
 #[test]
-fn a_replica_stores_no_first_view_and_knows_the_votes_on_which_it_left_it() {
+fn a_restarted_replica_knows_the_votes_on_which_it_left_a_view() {
     let mut replica = Pbft::new(local(1), Config::default());
-    assert_eq!(replica.standing(), []);
+    assert_eq!(replica.standing(), [], "the first view needs no record");
     let view_votes = [2, 3].map(|author| ViewChangeVote::sign(&local(author), View(1))).to_vec();
     let records = vec![Record::Entered { view: View(1), view_votes }];
     replica.resume(None, records.clone()).unwrap();

@@ -195,3 +195,13 @@ fn a_view_change_claims_the_prepared_batch_and_no_decision_of_a_later_view() {
     replica.hears(0, Message::SyncMessage(SyncMessage::Decided(vec![decision_of(View(1), 2)])));
     assert_eq!(claims_on_leaving(&mut replica), [decision_of(View(1), 2).certificate.ballot]);
 }
+
+#[test]
+fn the_deadline_of_a_view_starts_when_a_quorum_is_on_its_way_to_it_or_to_a_later_one() {
+    let mut replica = Alone::with(config());
+    replica.hears(2, SyncMessage::ViewChangeVotes(vec![view_vote(2, 2), view_vote(3, 2)]).into());
+    let is_armed = |effect: &Effect| matches!(effect, EngineEffect::Arm { timer: EngineTimer::NewView, .. });
+    let starts =
+        [(2, 2), (3, 3)].map(|(from, to)| replica.hears(from, change(from, to)).iter().any(is_armed));
+    assert_eq!(starts, [false, true]);
+}

@@ -1,0 +1,342 @@
+//! Batches that the tests put into the log themselves, as a faulty primary could.
+
+use std::sync::Arc;
+
+use smr_app::Place;
+use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
+use smr_consensus::{Barrier, Entry, ProtocolName};
+use smr_crypto::Verifier;
+use smr_wire::{Access, Command, RequestNumber, SessionId};
+
+use super::*;
+use crate::common::runtime::Runtime;
+use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
+use crate::interface::effect::{Effect, Event};
+use crate::orders::stage::Stage;
+use crate::orders::time::SetTime;
+use crate::orders::timers::TimerOrder;
+use crate::replica::offline::Offline;
+use crate::state::programs::Released;
+use crate::state::rights::Rights;
+use crate::state::staging::tests::plan;
+use crate::state::staging::{StagePlan, StageVote};
+use crate::state::state_size::StateSize;
+use crate::state::system::SystemCommand;
+
+/// A lone replica that has its key.
+struct Log(Replica);
+
+impl Runtime for Log {
+    fn clock_and_replica(&mut self) -> (Timestamp, &mut Replica) {
+        (Timestamp(1000), &mut self.0)
+    }
+
+    fn carry_out(&mut self, effect: Effect) -> Option<Event> {
+        let Effect::Execute(SlotWork { slot, .. }, _) = effect else { return None };
+        Some(Event::Executed { slot, outcomes: vec![], late: vec![], results: vec![], end: None })
+    }
+}
+
+impl Log {
+    fn at(version: Version) -> Log {
+        let (genesis, verifier) = (genesis_at(version, ProtocolName::Solo, 0), Arc::new(Verifier::new(8)));
+        let mut log =
+            Log(Replica::new(Arc::new(genesis), ReplicaId(0), secrets(0), key(20).public(), verifier));
+        log.handle(Event::Start);
+        log
+    }
+
+    fn new() -> Log {
+        Log::at(Version::LATEST)
+    }
+
+    fn next(&self) -> Slot {
+        self.0.system.slot.next()
+    }
+
+    /// Admits the next slot, a millisecond later. Returns what the application gets for it.
+    fn admit(&mut self, entries: Vec<Entry>) -> (SlotWork, SlotRules) {
+        self.0.admit(self.next(), &Batch::new(self.0.system.time.plus_ms(1), entries));
+        let given =
+            |effect| if let Effect::Execute(work, rules) = effect { Some((work, rules)) } else { None };
+        self.0.effects.drain(..).find_map(given).expect("the slot is executed at once")
+    }
+
+    fn request(&self, call: Call) -> Entry {
+        Entry::new(EntryBody::Client(Request::sign(&key(50), self.0.genesis.service(), call)))
+    }
+
+    fn system(&self, command: &impl borsh::BorshSerialize) -> Entry {
+        Entry::new(EntryBody::System(SystemEntry::sign(&self.0.local, smr_wire::encode(command))))
+    }
+
+    fn open(&mut self) -> SessionId {
+        let slot = self.admit(vec![self.request(Call::Open { nonce: 1, window: 8 })]).0.slot;
+        let Outcome::Opened(session) = self.0.executing[&slot].members[0].outcome() else {
+            panic!("refused")
+        };
+        *session
+    }
+
+    fn command(&self, session: SessionId, number: u64) -> Entry {
+        let command = TimedCommand {
+            command: Command { number: RequestNumber(number), bytes: vec![7] },
+            deadline_ms: 99,
+        };
+        self.request(Call::TimedCommands { session, access: Access::Ordered, commands: vec![command] })
+    }
+
+    /// An entry that lets timers run.
+    fn credit(&self) -> Entry {
+        let end = self.0.system.slot;
+        let has_credits = self.0.system.version >= Version::V0_4_0;
+        self.system(&if has_credits {
+            SystemCommand::TimerCredit { end, total: end.0 + 1 }
+        } else {
+            SystemCommand::Timers { end }
+        })
+    }
+
+    fn end_configuration(&mut self) -> Barrier {
+        let place = self.0.system.place();
+        self.0.system.configurations.next_mut(place, &self.0.genesis);
+        self.0.system.configurations.barrier().expect("it was just set")
+    }
+
+    /// Stages a second program.
+    fn stage(&mut self) {
+        self.0.system.programs.released.push(Released { from: Slot(1), number: 1, builds: Vec::new() });
+        let now = self.0.system.time;
+        self.0.system.staging.stage(1, Some(StagePlan { awaited: 1, ..plan() }), now, now);
+    }
+
+    /// Notes a release that begins with the next slot.
+    fn release(&mut self) {
+        let released = Released { from: self.next(), number: 1, builds: Vec::new() };
+        self.0.system.programs.released.push(released);
+    }
+
+    fn marker(&self) -> Entry {
+        self.system(&SystemCommand::Fill { end: self.0.system.slot })
+    }
+
+    /// Admits a fill marker, and returns whether a checkpoint follows its slot.
+    fn checkpoints(&mut self) -> bool {
+        self.0.admit(self.next(), &Batch::new(self.0.system.time, vec![self.marker()]));
+        self.0.draining.take().is_some()
+    }
+
+    /// Ends a slot whose commands have these outcomes. Returns the outcomes in its block.
+    fn end(
+        &mut self,
+        version: Version,
+        members: &[(u64, MemberState)],
+        report: Report,
+        stops: &[Stop],
+    ) -> Vec<Outcome> {
+        let members = members.iter().cloned().map(|(number, state)| {
+            let (client, about) = command_key(number);
+            Member { client, about, state, ran: None }
+        });
+        let ended =
+            self.0.end_members(self.next(), version, members.collect(), report.outcomes, report.late, stops);
+        ended.iter().map(|member| member.outcome().clone()).collect()
+    }
+}
+
+fn command_key(number: u64) -> Key {
+    (ClientId(key(50).public()), CommandId { session: SessionId(1), number: RequestNumber(number) })
+}
+
+#[test]
+fn a_call_in_the_log_has_no_effect_before_its_version() {
+    for (version, is_known) in [(Version::V0_1_0, false), (Version::V0_2_0, true), (Version::V0_3_0, true)] {
+        let mut log = Log::at(version);
+        let session = log.open();
+        let (work, _) = log.admit(vec![log.command(session, 1)]);
+        assert_eq!(
+            (work.commands.len(), work.rulings.deadlines.is_some()),
+            (usize::from(is_known), is_known)
+        );
+        assert_eq!(log.0.system.commands, u64::from(version >= Version::V0_3_0));
+        log.admit(vec![log.request(Call::Close { session })]);
+        assert_eq!(log.0.system.sessions.is_empty(), is_known);
+    }
+}
+
+#[test]
+fn no_request_and_no_timer_runs_in_a_reserved_or_void_slot() {
+    for version in [Version::V0_3_0, Version::V0_4_0] {
+        for is_void in [false, true] {
+            let mut log = Log::at(version);
+            let session = log.open();
+            let (work, _) = log.admit(vec![log.command(session, 1), log.credit()]);
+            assert_eq!((work.commands.len(), work.timers), (1, true));
+            if is_void {
+                log.0.offline =
+                    Some(Offline { last: log.next(), void_from: log.next(), accepts_changes: false });
+            } else {
+                log.0.system.slot = log.end_configuration().requests;
+            }
+            let (work, _) = log.admit(vec![log.command(session, 2), log.credit()]);
+            assert_eq!((work.commands.len(), work.timers), (0, false));
+        }
+    }
+}
+
+#[test]
+fn timers_have_a_budget_from_release_0_4_0_on_and_run_upon_a_credit_or_an_order() {
+    let mut earlier = Log::at(Version::V0_3_0);
+    assert_eq!(earlier.admit(vec![earlier.credit()]).1.timers.budget, None);
+
+    let mut log = Log::at(Version::V0_4_0);
+    let (work, rules) = log.admit(Vec::new());
+    assert_eq!((work.timers, rules.timers.budget, log.0.runs_timers()), (false, Some(0), false));
+    log.admit(vec![log.credit()]);
+    assert!(log.0.runs_timers());
+    let change = TimerChange { action: TimerAction::Cancel, selection: TimerSelection::default() };
+    let order = Order::from(TimerOrder::sign(&key(ADMINISTRATOR), log.0.genesis.service(), 1, change));
+    assert!(log.admit(vec![log.system(&order)]).0.timers);
+}
+
+#[test]
+fn an_order_sets_the_time_back_to_that_of_its_batch() {
+    let mut log = Log::new();
+    let order = Order::from(SetTime::sign(&key(ADMINISTRATOR), log.0.genesis.service(), 1, Timestamp(5)));
+    log.0.admit(log.next(), &Batch::new(Timestamp(500), vec![log.system(&order)]));
+    assert_eq!(log.0.system.time, Timestamp(500));
+}
+
+#[test]
+fn a_slot_without_commands_is_a_change_for_purges_if_the_application_has_other_work() {
+    let is_change = |prepare: fn(&mut Log)| {
+        let mut log = Log::new();
+        log.admit(Vec::new());
+        prepare(&mut log);
+        let before = log.0.system.purging.clone();
+        log.0.admit(log.next(), &Batch::new(log.0.system.time.plus_ms(1), Vec::new()));
+        log.0.system.purging != before
+    };
+    assert!(!is_change(|_| {}));
+    assert!(is_change(Log::stage) && is_change(Log::release));
+    assert!(is_change(|log| log.0.system.confirmation.push(Work::Release)));
+}
+
+#[test]
+fn the_slot_that_stages_a_program_counts_as_work_of_the_current_one() {
+    let mut log = Log::new();
+    log.release();
+    let before = log.0.system.programs.clone();
+    let order = Order::from(Stage::sign(&key(ADMINISTRATOR), log.0.genesis.service(), 1, Some(plan())));
+    log.admit(vec![log.system(&order)]);
+    assert_ne!(log.0.system.programs, before);
+}
+
+#[test]
+fn the_end_of_a_configuration_fills_each_slot_and_takes_a_checkpoint_after_the_last_request() {
+    let mut log = Log::new();
+    assert!(!log.admit(Vec::new()).0.fill);
+    let barrier = log.end_configuration();
+    assert_eq!([barrier.requests, barrier.slot].map(|slot| log.0.is_last_with_room(slot)), [false, true]);
+    log.0.system.slot = barrier.requests.minus(3);
+    assert!(log.admit(Vec::new()).0.fill);
+    assert_eq!([log.checkpoints(), log.checkpoints()], [false, true]);
+}
+
+#[test]
+fn a_checkpoint_follows_enough_bytes_unless_the_replicas_switch_to_another_program() {
+    let mut log = Log::new();
+    (log.0.since_checkpoint, log.0.config.checkpoint_bytes) =
+        (0, 2 * Batch::new(Timestamp(1), vec![log.marker()]).bytes() as u64);
+    assert_eq!([log.checkpoints(), log.checkpoints()], [false, true]);
+
+    log.stage();
+    let (slot, now) = (log.0.system.slot, log.0.system.time);
+    let staging = &mut log.0.system.staging;
+    staging.vote(ReplicaId(0), 1, StageVote::Ready);
+    staging.advance(now, &log.0.local.group);
+    staging.note_checkpoint(slot, now);
+    assert_eq!(staging.switches_after(), Some(slot));
+    assert_eq!([log.checkpoints(), log.checkpoints()], [false, false]);
+}
+
+#[test]
+fn the_public_gateways_may_have_half_of_all_sessions() {
+    let mut log = Log::new();
+    (log.0.config.sessions_max, log.0.config.client_sessions_max) = (10, 1);
+    log.0.system.rights = Rights { order: 1, clients: Some([(key(50).public(), Right::Relay)].into()) };
+    log.admit((0..8).map(|nonce| log.request(Call::Open { nonce, window: 1 })).collect());
+    assert_eq!(log.0.system.sessions.len(), 5);
+}
+
+#[test]
+fn a_command_that_the_host_does_not_allow_is_told_whether_the_state_is_full() {
+    let mut log = Log::new();
+    log.0.config.state_bytes_max = 1;
+    log.0.system.size = StateSize::new(&log.0.system, 2);
+    let session = log.open();
+    assert_eq!(log.admit(vec![log.command(session, 1)]).1.over_limit, [0].into());
+
+    let faults = [CommandFault::ReadsOnly, CommandFault::ReadsOnly, CommandFault::Endless];
+    let report =
+        Report { outcomes: faults.map(|it| Some(CommandOutcome::Fault(it))).into(), ..Report::default() };
+    let members = [
+        (1, MemberState::Running(0)),
+        (2, MemberState::RunningOverLimit(1)),
+        (3, MemberState::RunningOverLimit(2)),
+    ];
+    let texts = [READS_ONLY.into(), STATE_FULL.into(), fault_text(CommandFault::Endless, Version::LATEST)];
+    assert_eq!(log.end(Version::LATEST, &members, report, &[]), texts.map(Outcome::Fault));
+}
+
+#[test]
+fn a_waiting_command_that_is_stopped_or_paused_is_told_why() {
+    let stop = |position, why: &str| Stop {
+        place: Place { slot: Slot(1), position, path: vec![], history: Default::default() },
+        why: why.into(),
+    };
+    let stops = [stop(1, "of another command"), stop(0, "its own reason")];
+    let woken = |version, fault| {
+        let mut log = Log::new();
+        log.0.system.parked.park(Slot(1), 0, command_key(1));
+        let late = vec![LateOutcome { slot: Slot(1), position: 0, outcome: CommandOutcome::Fault(fault) }];
+        log.end(version, &[], Report { late, ..Report::default() }, &stops).remove(0)
+    };
+    assert_eq!(woken(Version::V0_4_0, CommandFault::Endless), Outcome::Fault("its own reason".into()));
+    assert_eq!(woken(Version::V0_3_0, CommandFault::ReadsOnly), Outcome::Fault(READS_ONLY.into()));
+    assert!(
+        matches!(woken(Version::V0_4_0, CommandFault::ReadsOnly), Outcome::Fault(why) if why.starts_with(TRY_LATER))
+    );
+}
+
+#[test]
+fn a_command_from_the_queue_no_longer_waits_when_it_has_run() {
+    let mut log = Log::new();
+    log.0.system.parked.carry(command_key(1));
+    let report = Report { outcomes: vec![Some(CommandOutcome::Answer(vec![]))], ..Report::default() };
+    log.end(Version::LATEST, &[(1, MemberState::Running(0))], report, &[]);
+    assert!(!log.0.system.parked.contains(&command_key(1)));
+}
+
+#[test]
+fn results_are_kept_for_a_comparison_only_if_slots_are_not_confirmed() {
+    for confirm in [0, 1] {
+        let mut log = Log::new();
+        let slot = log.admit(Vec::new()).0.slot;
+        log.0.config.confirm = confirm;
+        let before = format!("{:?}", log.0.comparing);
+        log.0.end_slot(slot, Report::default());
+        assert_eq!(format!("{:?}", log.0.comparing) != before, confirm == 0);
+    }
+}
+
+#[test]
+fn an_answer_can_stand_for_a_fault_from_release_0_3_0_on() {
+    let raised = smr_app::declared::raised("KeyError").unwrap();
+    let outcome = |version| outcome_of(CommandOutcome::Answer(raised.clone()), version);
+    assert_eq!(outcome(Version::V0_2_0), Outcome::Answer(raised.clone()));
+    assert!(matches!(
+        [Version::V0_3_0, Version::V0_4_0].map(outcome),
+        [Outcome::Fault(_), Outcome::Fault(_)]
+    ));
+}
