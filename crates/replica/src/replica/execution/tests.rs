@@ -158,6 +158,7 @@ fn a_call_in_the_log_has_no_effect_before_its_version() {
             (work.commands.len(), work.rulings.deadlines.is_some()),
             (usize::from(is_known), is_known)
         );
+        assert_eq!(log.0.executing[&work.slot].members.len(), usize::from(is_known), "replies");
         assert_eq!(log.0.system.commands, u64::from(version >= Version::V0_3_0));
         log.admit(vec![log.request(Call::Close { session })]);
         assert_eq!(log.0.system.sessions.is_empty(), is_known);
@@ -212,6 +213,7 @@ fn a_slot_without_commands_is_a_change_for_purges_if_the_application_has_other_w
     let is_change = |prepare: fn(&mut Log)| {
         let mut log = Log::new();
         log.admit(Vec::new());
+        assert!(!log.0.system.purging.is_blank(), "the first slot counts in any case");
         prepare(&mut log);
         let before = log.0.system.purging.clone();
         log.0.admit(log.next(), &Batch::new(log.0.system.time.plus_ms(1), Vec::new()));
