@@ -228,7 +228,7 @@ fn a_command_that_is_asked_for_again_may_need_the_service_key() {
 }
 
 #[test]
-fn commands_with_a_header_are_told_apart_by_their_verbs() {
+fn commands_with_a_header_are_separated_by_their_verbs() {
     let (mut bench, header) = (Bench::cosigning(), KeyHeader::new(IdempotencyKey::of(b"a"), 0));
     let commands = [b"get a", b"put a"].map(|command| header.before(command));
     bench.step(commands.map(|command| Event::Call { ticket: Ticket(1), command }));

@@ -272,7 +272,7 @@ fn the_public_gateways_may_have_half_of_all_sessions() {
 }
 
 #[test]
-fn a_command_that_the_host_does_not_allow_is_told_whether_the_state_is_full() {
+fn a_command_that_the_host_does_not_allow_fails_with_the_reason_of_a_full_state() {
     let mut log = Log::new();
     log.0.config.state_bytes_max = 1;
     log.0.system.size = StateSize::new(&log.0.system, 2);
@@ -292,7 +292,7 @@ fn a_command_that_the_host_does_not_allow_is_told_whether_the_state_is_full() {
 }
 
 #[test]
-fn a_waiting_command_that_is_stopped_or_paused_is_told_why() {
+fn a_waiting_command_that_is_stopped_or_paused_fails_with_its_own_reason() {
     let stop = |position, why: &str| Stop {
         place: Place { slot: Slot(1), position, path: vec![], history: Default::default() },
         why: why.into(),
