@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn an_own_vote_is_repeated_until_its_view_has_begun() {
         let (mut votes, own) = (ViewChangeVotes::default(), ViewChangeVote::sign(&local(1), View(2)));
-        votes.add(own.clone());
+        votes.add(own);
         assert_eq!([1, 2].map(|view| votes.to_show(&local(1), View(view), true)), [vec![own], vec![]]);
     }
 

@@ -146,7 +146,7 @@ fn a_restarted_proposer_passes_its_turn_if_it_has_voted_in_a_later_slot() {
     let mut net = Net::new((FaultModel::Crash, Schedule::Rotating));
     net.offer(2, entry(1, 1));
     let is_later = |record: &_| matches!(record, Record::Voted(vote) if vote.ballot.slot == Slot(2));
-    net.restart(1, net.records[1].iter().cloned().filter(is_later).collect());
+    net.restart(1, net.records[1].iter().filter(|it| is_later(*it)).cloned().collect());
     let passes = |message: &_| matches!(message, Message::Endorse { batches, .. } if batches[..] == [(Slot(1), Batch::nil())]);
     assert!(!net.hold(passes).is_empty());
 }
