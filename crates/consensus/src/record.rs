@@ -146,3 +146,18 @@ pub struct Unfit(pub &'static str);
 
 /// A record that the engine never writes.
 pub const FOREIGN: Unfit = Unfit("a record of another protocol");
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::Record;
+
+    /// What a store may hold of `written`: before it writes the `standing` records again, after that, and
+    /// when it has deleted their earlier copies.
+    pub(crate) fn as_stored<B: Clone, G: Clone, D: Clone>(
+        written: &[Record<B, G, D>],
+        standing: &[Record<B, G, D>],
+    ) -> [Vec<Record<B, G, D>>; 3] {
+        let of_slots = written.iter().filter(|record| record.slot().is_some());
+        [written.to_vec(), [written, standing].concat(), of_slots.chain(standing).cloned().collect()]
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::views::{batch, interrupted, is_body};
 use super::*;
+use crate::record::tests::as_stored;
 use crate::record::{FOREIGN, Seal};
 
 /// All that binds a replica.
@@ -18,11 +19,7 @@ fn promised(replica: &Lanes) -> impl PartialEq + std::fmt::Debug + use<> {
 fn deliver_and_resume(net: &mut Net) {
     while let Some((from, to, message)) = net.queue.pop_front() {
         for (me, replica) in net.replicas.iter().enumerate() {
-            let all = net.records[me].clone();
-            let of_slots = all.iter().filter(|record| record.slot().is_some()).cloned().collect();
-            // A store writes the standing records again, and then deletes their earlier copies.
-            let (again, pruned) = ([all.clone(), replica.standing()], [of_slots, replica.standing()]);
-            for records in [all, again.concat(), pruned.concat()] {
+            for records in as_stored(&net.records[me], &replica.standing()) {
                 let (resumed, decided) = net.resumed(me, records).unwrap();
                 assert_eq!((promised(&resumed), &decided), (promised(replica), &net.decided[me]));
             }

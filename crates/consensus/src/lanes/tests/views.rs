@@ -106,7 +106,7 @@ fn a_replica_follows_a_new_view_forwards_and_never_back() {
 fn a_second_view_change_shows_the_view_of_each_open_vote() {
     let mut net = interrupted(1);
     net.hold(|message| matches!(message, Message::Endorse { .. }));
-    let digests = vec![Digest::of("T", &[b"a batch that nobody has"])];
+    let digests = vec![Digest::of("T", &[b"an unknown batch"])];
     for view in [View(2), View(3)] {
         let begun = net.certify(Beginning { view, digests: digests.clone(), ..Beginning::default() });
         net.deliver(ReplicaId(2), ReplicaId(1), &Message::Begun(begun));

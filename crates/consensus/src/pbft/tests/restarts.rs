@@ -1,6 +1,7 @@
 //! What a replica knows after a restart.
 
 use super::*;
+use crate::record::tests::as_stored;
 
 /// All that binds a replica.
 fn promised(replica: &Pbft) -> impl PartialEq + std::fmt::Debug + use<> {
@@ -16,11 +17,7 @@ fn promised(replica: &Pbft) -> impl PartialEq + std::fmt::Debug + use<> {
 fn deliver_and_resume(net: &mut Net, passes: impl Fn(ReplicaId, &Message) -> bool) {
     while let Some((from, to, message)) = net.queue.pop_front() {
         for (me, replica) in net.replicas.iter().enumerate() {
-            let all = net.records[me].clone();
-            let of_slots = all.iter().filter(|record| record.slot().is_some()).cloned().collect();
-            // A store writes the standing records again, and then deletes their earlier copies.
-            let (again, pruned) = ([all.clone(), replica.standing()], [of_slots, replica.standing()]);
-            for records in [all, again.concat(), pruned.concat()] {
+            for records in as_stored(&net.records[me], &replica.standing()) {
                 let mut resumed = Pbft::new(replica.state.local.clone(), net.config.clone());
                 let decided = resumed.resume(None, records).unwrap();
                 assert_eq!((promised(&resumed), &decided), (promised(replica), &net.decided[me]));
