@@ -52,15 +52,17 @@ def main() -> int:
 
 
 def _measure_all(root: Path, options: argparse.Namespace) -> None:
-    results = []
+    passes = True
     for against in options.against:
         command = _deploy(root / against, against)
         client = Client(f"http://{command.start('gateway', NAME, '--listen', '127.0.0.1:0')['listen']}")
         for verb in ("quick", "slow"):
-            results.append(_measure(command, client, verb, options))
-            print(json.dumps({"against": against, "verb": verb} | results[-1]._asdict()), flush=True)
+            result = _measure(command, client, verb, options)
+            case = {"against": against, "verb": verb}
+            print(json.dumps(case | result._asdict() | {"passes": result.passes()}), flush=True)
+            passes &= result.passes()
         command.run("down", NAME, "--erase")
-    if all(result.passes() for result in results):
+    if passes:
         (root / "passed").touch()
 
 
