@@ -199,20 +199,20 @@ impl Round<'_> {
     }
 
     /// Accepts stores that are copies, for example from a backup, and returns their replicas. A copy lacks
-    /// the later promises of its replica, which could then break them. So the user has to vouch for copies,
-    /// unless all stores are copies, as after a move to another machine.
+    /// the later promises of its replica, which could then break them. If all stores are copies, the service
+    /// would also use its later slots again. Only the user knows that it has not run since.
     pub(super) fn accept_copies(&mut self, are_trusted: bool) -> Planned<Vec<ReplicaId>> {
         let is_copy = |health: &ReplicaHealth| {
             if health.has_ended() { self.inventory.stores.get(&health.replica)?.is_copy } else { Some(false) }
         };
         let copies = self.those(|health| is_copy(health) == Some(true));
         let has_originals = self.replicas.iter().any(|health| is_copy(health) == Some(false));
-        if let Some(&replica) = copies.first().filter(|_| has_originals && !are_trusted) {
-            return Err(DeployError::Copies {
-                replica,
-                dir: self.inventory.machines[replica.index()].dir.clone(),
-            }
-            .into());
+        if let Some(&replica) = copies.first().filter(|_| !are_trusted) {
+            let dir = self.inventory.machines[replica.index()].dir.clone();
+            return Err(match has_originals {
+                true => DeployError::Copies { replica, dir }.into(),
+                false => DeployError::OnlyCopies { name: self.record.blueprint.name.clone() }.into(),
+            });
         }
         // All at once. If some replicas did not start, the next round would refuse the other copies.
         copies.iter().for_each(|replica| self.act(*replica, Action::AcceptCopy));

@@ -382,7 +382,11 @@ impl<'a> Administrator<'a> {
     }
 
     /// Two processes with the same keys would contradict each other's votes.
-    async fn refuse_a_copy(&self, record: &Record, exited: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
+    pub(crate) async fn refuse_a_copy(
+        &self,
+        record: &Record,
+        exited: &BTreeSet<ReplicaId>,
+    ) -> Result<(), DeployError> {
         let answers = ask_all(
             self.service,
             record,

@@ -228,6 +228,9 @@ pub async fn examine(
     // The successors of its replicas would count as lost.
     check_current(service, &record, provider).await?;
     check_stopped(service, &record, provider, &choices.without).await?;
+    // The processes of an original are not those of its copy.
+    let local = record.replica_ids().filter(|it| !record.replicas[it.index()].handle.is_agent()).collect();
+    Administrator::new(service, options, provider).refuse_a_copy(&record, &local).await?;
     let genesis = service.genesis().filter(|genesis| Some(genesis.service()) == record.service);
     let genesis = genesis.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
     let directories = Directories::gather(service, &record, provider, &choices.without).await?;

@@ -76,6 +76,13 @@ pub enum DeployError {
     )]
     Copies { replica: ReplicaId, dir: PathBuf },
     #[error(
+        "all stores of `{name}` were copied or put back since their replicas last used them. If the service has \
+         run since, they lack its later commands, and clients could get the answers of others: `smrcloud rescue \
+         {name}` continues from them safely. If it has not, as after a move, `smrcloud up {name} --detach \
+         --trust-copies` continues it as it was. Either way, the original must never run again"
+    )]
+    OnlyCopies { name: ServiceName },
+    #[error(
         "the first start of `{name}` was interrupted before it was ready; clear what is left with `smrcloud down {name}`, then \
          try again"
     )]

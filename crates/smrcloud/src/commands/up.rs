@@ -53,8 +53,8 @@ pub(crate) struct Up {
     /// lose acknowledged commands that only they know.
     #[arg(long)]
     pub(super) rescue: bool,
-    /// Accept restored copies of a store. Commands that were acknowledged after the copy was made may be
-    /// lost, so use this only if the service has not run since.
+    /// Accept copies of stores, as after a move to another disk or machine. Commands that were acknowledged
+    /// after the copy was made may be lost, so use this only if the service has not run since.
     #[arg(long)]
     pub(super) trust_copies: bool,
     /// Change the program at once, though the old one cannot finish. The new one executes the commands since

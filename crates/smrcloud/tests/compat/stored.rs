@@ -144,7 +144,9 @@ impl Service {
 
     fn up(&self, flags: &[&str]) {
         let description = self.fixture("toml").display().to_string();
-        self.succeed(&[&["up", &description, "--detach", "--no-supervisor"], flags].concat());
+        self.succeed(
+            &[&["up", &description, "--detach", "--no-supervisor", "--trust-copies"], flags].concat(),
+        );
     }
 
     /// The service has its old key, answers all calls as expected, and then has no replica in trouble.

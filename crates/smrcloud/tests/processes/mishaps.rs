@@ -86,6 +86,8 @@ async fn a_copy_of_a_service_that_is_taken_down_leaves_the_service_alone() {
     let description = deployed.description();
     let (done, said) = there(&["up", "--detach", "--no-supervisor", &description]);
     assert!(!done && said.contains("is a copy of a service that runs"), "{said}");
+    let (done, said) = there(&["rescue", "kv", "--yes"]);
+    assert!(!done && said.contains("is a copy of a service that runs"), "{said}");
     // The copies must never run beside the originals, not even while one of those is down.
     deployed.kill(1);
     assert!(!there(&["up", "--detach", "--no-supervisor", &description]).0);
@@ -210,7 +212,7 @@ async fn an_old_copy_of_a_store_does_not_undo_later_commands() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
-async fn up_continues_from_moved_stores_if_all_were_moved_or_the_user_trusts_them() {
+async fn up_continues_from_moved_stores_only_if_the_user_trusts_them() {
     let deployed = Deployed::up(PAXOS.on_disk());
     assert!(deployed.run(&["call", "kv", "put", "greeting", "hello"]).status.success());
     let replicas = deployed.home.path().join("services/kv/replicas");
@@ -230,7 +232,8 @@ async fn up_continues_from_moved_stores_if_all_were_moved_or_the_user_trusts_the
     deployed.up_again();
     deployed.run(&["down", "kv"]);
     move_by_copying(&replicas);
-    let up = deployed.try_up();
+    assert!(!deployed.try_up().status.success(), "all may lack something");
+    let up = deployed.run(&["up", "kv", "--detach", "--no-supervisor", "--trust-copies"]);
     let said = String::from_utf8(up.stdout).expect("text");
     assert!(up.status.success() && said.contains("continuing from copies"), "{said}");
     let held = deployed.run(&["call", "kv", "get", "greeting"]).stdout;
