@@ -1,5 +1,5 @@
 //! Grows the ledger into the tolerance that the zones allow: a zone for each replica, and with four zones a
-//! protocol that survives an intruder. It never shrinks.
+//! protocol that survives an intruder. Only a drain [shrinks](crate::tolerance::drained) it.
 
 use std::time::{Duration, Instant};
 
@@ -86,7 +86,7 @@ mod tests {
     use crate::key::Key;
 
     #[test]
-    fn the_ledger_takes_each_zone_that_has_room_and_never_shrinks() {
+    fn the_ledger_takes_each_zone_that_has_room_and_gives_none_up() {
         // With a region, the planner searches.
         for keys in ["", "region = 'europe'"] {
             // A zone for each letter. A capital one has no room.

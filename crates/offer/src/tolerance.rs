@@ -24,6 +24,18 @@ pub(crate) fn regrouped(here: &Blueprint, zones: usize, places: &[PlaceUse]) -> 
     Ok(spread.ok().filter(|spread| used_zones(spread) > used_zones(&plain)).unwrap_or(plain))
 }
 
+/// The ledger `here` with three replicas, if the provider has drained its fourth zone. That zone could never
+/// be emptied otherwise. A dead place alone changes nothing, or an intruder could weaken the ledger by a cut.
+pub(crate) fn drained(here: &Blueprint, mut places: Vec<PlaceUse>) -> Option<Blueprint> {
+    places.retain(|it| !it.place.is_drained);
+    let left = zones(&places);
+    if usize::from(here.replicas) < BYZANTINE_ZONES || left != BYZANTINE_ZONES - 1 {
+        return None;
+    }
+    places.retain(|it| !it.place.is_vacated());
+    regrouped(here, left, &places).ok().filter(|next| used_zones(next) == left)
+}
+
 pub(crate) fn used_zones(blueprint: &Blueprint) -> usize {
     BTreeSet::from_iter((0..blueprint.replicas.into()).filter_map(|it| Some(&blueprint.place_of(it)?.zone)))
         .len()
@@ -45,4 +57,36 @@ pub(crate) fn description(zones: usize) -> String {
     format!(
         "name = {name:?}\n\n[application]\nbuiltin = {name:?}\n\n[wish]\nfaults = 1\nagainst = {against:?}\n"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_offer_state::Health;
+    use smr_plan::description::parse_places;
+
+    use super::*;
+    use crate::founding::{empty, first_plan};
+
+    #[test]
+    fn only_the_drain_of_its_fourth_zone_shrinks_the_ledger() {
+        // A place for each letter: open, drained or lost.
+        let places = |states: &str| {
+            let text = String::from_iter(
+                (0..states.len()).map(|it| format!("[[place]]\nname = 'p{it}'\nssh = 'p{it}'\n")),
+            );
+            let mut places = Vec::from_iter(parse_places(&text, "").unwrap().iter().map(empty));
+            for (it, state) in places.iter_mut().zip(states.chars()) {
+                it.place.is_drained = state == 'd';
+                it.place.condition.health = if state == 'l' { Health::Dead } else { Health::Healthy };
+            }
+            places
+        };
+        let here = first_plan(&Key::fresh(), &places("oooo")).unwrap();
+        let next = drained(&here, places("dooo")).unwrap();
+        assert_eq!((next.protocol.as_str(), next.spread.len()), ("paxos", 3));
+        assert!(next.spread.iter().all(|place| place.as_str() != "p0"));
+        for states in ["oooo", "looo", "doooo", "ddoo", "dloo"] {
+            assert_eq!(drained(&here, places(states)), None, "{states}");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! `smrcloud places`: the room and the health of a provider's places, and their draining.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -40,10 +41,21 @@ impl Places {
             let draining = Draining { drained: self.drain.is_some() };
             offer.ask::<()>(&Method::PUT, &format!("places/{place}"), &Payload::of(&draining))?;
         }
-        self.drain.map_or(Ok(()), |place| until_empty(offer, &place, output))?;
-        output.result(&offer.get::<Vec<PlaceRoom>>("places")?, |all| words(all))?;
+        self.drain.iter().try_for_each(|place| until_empty(offer, place, output))?;
+        let all: Vec<PlaceRoom> = offer.get("places")?;
+        if self.drain.is_some_and(|place| was_fourth_zone(&all, &place)) {
+            output.warning(
+                "three zones are left, so the ledger survives no intruder until a fourth one is open",
+            );
+        }
+        output.result(&all, |all| words(all))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn was_fourth_zone(all: &[PlaceRoom], drained: &PlaceName) -> bool {
+    let open = BTreeSet::from_iter(all.iter().filter(|it| !it.drained).map(|it| &it.zone));
+    open.len() == 3 && all.iter().any(|it| it.name == drained.as_str() && !open.contains(&it.zone))
 }
 
 fn until_empty(offer: &Offer, name: &PlaceName, output: Output) -> Result<(), Trouble> {
