@@ -61,6 +61,9 @@ pub trait Request: Operation + Serialize + DeserializeOwned + JsonSchema + Send 
         Self::NAME.to_owned()
     }
 
+    /// Notes the id of the token that has asked an offer for a [`Mode::Change`].
+    fn note_token(&mut self, _id: u64) {}
+
     /// The form in which a ledger stores a [`Mode::Change`].
     fn work(&self) -> Work {
         Work::Request { name: Self::NAME.to_owned(), arguments: json!(self) }

@@ -29,6 +29,7 @@ mod leadership;
 mod ledger;
 mod machine;
 mod machines;
+mod owners;
 mod packages;
 mod patrol;
 mod peers;

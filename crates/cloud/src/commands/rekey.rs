@@ -10,7 +10,8 @@
 //! `up` completes the change, too.
 
 use serde::Serialize;
-use smr_crypto::PublicKey;
+use smr_crypto::{IdentityKey, PublicKey};
+use smr_node::clock;
 use smr_plan::ServiceName;
 
 use super::{locked, running_record, users};
@@ -22,6 +23,8 @@ use crate::reconciler::Reconciler;
 use crate::reconciler::administrator::Administrator;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
+use crate::state::record::Rotation;
+use crate::state::record_store::RecordStore;
 use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -42,10 +45,13 @@ pub async fn rekey(
     provider: &dyn Provider,
 ) -> Result<Rekeyed, DeployError> {
     let lock = locked(service).await?;
-    let record = running_record(service)?;
+    let mut record = running_record(service)?;
     service.signer(&record)?;
     check_current(service, &record, provider).await?;
-    service.next_administrator()?;
+    let next = IdentityKey::from_seed(&*service.next_administrator()?).public();
+    // First, so that a restore distrusts the old key also after an interruption.
+    record.rotation = Some(Rotation::after(record.rotation, next, clock()));
+    service.keep(&record)?;
     let (mut planner, mut executor) =
         (Planner::new(Goal::Rekey), Administrator::new(service, options, provider));
     Reconciler::new(&mut planner, service, &mut executor, &mut |_: Progress| {}).run().await?;

@@ -36,7 +36,7 @@ use crate::state::service::{Home, ServiceDir, ServiceError};
 use crate::state::sightings::{Presence, Sighting};
 
 /// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory
-/// of the service if `erase` is set, or if it contains no state.
+/// of the service if `erase` is set, or if it contains no state. Only `erase` deletes its earlier states.
 ///
 /// # Errors
 /// There is no such service, or it cannot be stopped.
@@ -53,7 +53,11 @@ pub async fn remove(
     if !service.exists() {
         return Err(RemoveError::Unknown { name: name.clone(), known: home.services()? });
     }
-    remove_locked(service, provider, time_limit, erase, losses).await
+    let removed = remove_locked(service.clone(), provider, time_limit, erase, losses).await?;
+    if erase {
+        service.erase_earlier()?;
+    }
+    Ok(removed)
 }
 
 /// Stops a service, and keeps its state on disk even if it was in memory. Replicas that count as `lost` need

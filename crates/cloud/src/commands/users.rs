@@ -1,9 +1,10 @@
 //! Changes the API keys and revoked users of a service. The record gets the change first, so the supervisor,
 //! or the next `up`, completes a command that was interrupted.
 
+use smr_crypto::PublicKey;
 use smr_node::clock;
 
-use super::locked;
+use super::{locked, running_record};
 use crate::inventory::collection::check_current;
 use crate::planner::news::Progress;
 use crate::planner::{Goal, Planner};
@@ -43,6 +44,17 @@ pub async fn change(
         return Err(DeployError::PolicyPending { name: name() });
     }
     bring_into_force(service, options, provider).await
+}
+
+/// Notes that a client lasts only as long as a token of the offer. The caller lists the client afterwards.
+///
+/// # Errors
+/// The record cannot be changed.
+pub async fn bind_to_token(service: &ServiceDir, client: PublicKey, token: u64) -> Result<(), DeployError> {
+    let _lock = locked(service).await?;
+    let mut record = running_record(service)?;
+    record.users = record.users.after(UserChange::Bind { client, token }, clock())?;
+    Ok(service.keep(&record)?)
 }
 
 /// The caller holds no lock.

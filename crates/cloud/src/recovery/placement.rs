@@ -123,6 +123,7 @@ pub(super) fn unplaced(old: &Record) -> Record {
         service: old.service,
         users: old.users,
         owner: old.owner,
+        rotation: old.rotation,
         relay: old.relay,
         relay_generation: old.relay_generation,
         fuzzed_cost: old.fuzzed_cost,

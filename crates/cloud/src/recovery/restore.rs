@@ -8,6 +8,7 @@
 //! In both cases [`crate::deploy()`] then brings the replicas to their places, and starts them. A repeated
 //! restore continues an interrupted one.
 
+mod administrator;
 mod inheritance;
 mod original;
 
@@ -45,6 +46,7 @@ use crate::state::recovery::OpenRecovery;
 use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
+pub use self::administrator::AdministratorKey;
 pub use self::inheritance::HeldTimers;
 pub use self::original::find as find_original;
 pub use crate::recovery::backup::file::{Backup, BadBackup};
@@ -113,6 +115,7 @@ pub fn with_program(
 
 /// Creates the files of the old service under the name in `blueprint`, as if it was stopped with the state
 /// of the backup; see [`smr_replica::restore`]. The files of an interrupted call with these arguments stay.
+/// Returns what has become of the administrator's key.
 ///
 /// # Errors
 /// The service still runs, a place is out of reach, the passphrase is wrong, or an IO error. Nothing is left
@@ -124,7 +127,7 @@ pub async fn restore(
     options: &DeployOptions,
     provider: &dyn Provider,
     passphrase: &str,
-) -> Result<(), Unrestored> {
+) -> Result<AdministratorKey, Unrestored> {
     let service = home.service(&blueprint.name);
     let _lock = service.lock()?;
     check_name(home, &blueprint.name)?;
@@ -151,21 +154,29 @@ pub async fn restore(
     if let Some(left) = occupied.into_iter().nth(earlier.as_ref().map_or(0, deliveries_max)) {
         return Err(Unrestored::Occupied(left));
     }
+    let (administrator, fate) = administrator::of(&keys, backup.original.rotation())?;
     if earlier.is_some() {
-        return Ok(());
+        return Ok(fate);
     }
     let described = Described::of(&service, blueprint, options).await?;
     let draft = service.draft()?;
     let (old, first) = (backup.record(), backup.genesis.administrator);
     let agents = old.replicas.iter().filter_map(|kept| kept.handle.agent()).chain(&old.abandoned);
     let agents = placement::inherited(agents, blueprint, first);
-    let record = placement::record(old, blueprint, agents, first, &service.machine());
-    create(&draft.files, backup, &record, &described, &keys).await?;
+    let mut record = placement::record(old, blueprint, agents, first, &service.machine());
+    let (mut system, mut keys) = (backup.system.clone(), keys);
+    record.rotation = backup.original.rotation();
+    if fate == AdministratorKey::Replaced {
+        keys.administrator =
+            administrator::replace(&administrator, &mut system, &backup.genesis, &mut record)?;
+    }
+    create(&draft.files, backup, system, &record, &described, &keys).await?;
     let recovery = Some(Box::new(OpenRecovery { request, rescue: None }));
     draft.files.keep(&Record { recovery, users: options.users.clone(), ..record })?;
     // The caller may have been interrupted meanwhile.
     tokio::task::yield_now().await;
-    Ok(service.commit(&draft)?)
+    service.commit(&draft)?;
+    Ok(fate)
 }
 
 /// The places whose files can be those of an interrupted restore: the recorded ones, and the next. The only
@@ -203,6 +214,7 @@ async fn refuse_a_second(
 async fn create(
     service: &ServiceDir,
     backup: &Backup,
+    system: SystemState,
     record: &Record,
     described: &Described,
     keys: &Keys,
@@ -213,7 +225,7 @@ async fn create(
     let programs = Programs::of(service);
     let builds = described.keep(&programs, &backup.genesis.application).await.map_err(Box::new)?;
     programs.run(&Runs::only(builds))?;
-    let mut system = after_unused_slots(backup.system.clone(), &backup.genesis, clock());
+    let mut system = after_unused_slots(system, &backup.genesis, clock());
     give_rights(&mut system, record, clock());
     create_replicas(service, backup, system, keys, needed(&record.blueprint))
 }
@@ -286,6 +298,8 @@ pub enum Unrestored {
     Occupied(Left),
     #[error("the backup has no keys")]
     NoKeys,
+    #[error("the administrator's key in the backup is not that of its state; restore with `--new-key`")]
+    OtherAdministrator,
     #[error("the backup has usable keys of {created} replicas, but {needed} are needed{}", after(last.as_ref()))]
     TooFewKeys { created: usize, needed: usize, last: Option<RestoreError> },
     #[error("cannot restore replica {replica}: {why}")]

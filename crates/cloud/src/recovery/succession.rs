@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A backup may admit a client or an API key that was revoked since. So both kinds get the newest lists among
-//! the backup, the records on this machine, and its notes about erased services.
+//! the backup, the records on this machine, and its notes about erased services. A take-over also replaces an
+//! administrator's key that has been rotated since.
 
 use smr_os::files::FileError;
 use smr_plan::{Blueprint, Clients, ServiceName};
@@ -15,7 +16,7 @@ use smr_replica::Right;
 use smr_wire::Timestamp;
 
 use crate::provider::{AdministratorKeys, Tenancy};
-use crate::state::record::Record;
+use crate::state::record::{Record, Rotation};
 use crate::state::service::Home;
 use crate::state::sightings::{Presence, Sighting};
 use crate::state::users::Users;
@@ -27,6 +28,8 @@ pub struct Original {
     backed_up: Sighting,
     /// With the newest clients and the newest users.
     newest: Sighting,
+    /// The last one under the service key of the backup.
+    rotation: Option<Rotation>,
     is_gone: bool,
     /// Whether no revocation can be missing.
     is_current: bool,
@@ -61,8 +64,17 @@ impl Original {
         later.retain(|it| continues(it, &backed_up));
         let is_recorded = |it: &Sighting| it.presence == Presence::Recorded;
         let has_record = later.iter().any(is_recorded);
+        let own = later.iter().chain([&backed_up]).filter(|it| it.service == backed_up.service);
+        let rotation = own.filter_map(|it| it.rotation).max_by_key(|it| it.at);
         // A machine that another one has replaced has old lists, however lately it saw them.
-        later.retain(|it| it.service != backed_up.service || it.revision >= backed_up.revision);
+        let is_replaced = |it: &Sighting| it.users.took_over < backed_up.users.took_over;
+        later.retain(|it| {
+            is_replaced(it) || it.service != backed_up.service || it.revision >= backed_up.revision
+        });
+        for it in later.iter_mut().filter(|it| is_replaced(it)) {
+            // They may still be newer than those of the backup that has replaced it.
+            (it.at, it.presence) = (it.at.min(backed_up.users.took_over.unwrap_or(it.at)), Presence::Unknown);
+        }
         // A later backup shows that another machine has restored the service.
         let is_erased = |it: &Sighting| {
             (it.service, it.presence) == (backed_up.service, Presence::Erased) && it.at >= backed_up.at
@@ -78,7 +90,7 @@ impl Original {
         for (id, revocation) in &mut newest.users.revoked {
             revocation.subject = all().find_map(|it| it.users.revoked.get(id)?.subject.clone());
         }
-        Original { backed_up, newest, is_gone, is_current, is_foreign: false }
+        Original { backed_up, newest, rotation, is_gone, is_current, is_foreign: false }
     }
 
     /// A customer's file can name the service of another customer. So that service only takes clients away,
@@ -113,6 +125,10 @@ impl Original {
         self.backed_up.service.map_or(Ok(()), |service| Sighting::revive(home.path(), service))
     }
 
+    pub(crate) fn rotation(&self) -> Option<Rotation> {
+        self.rotation
+    }
+
     /// Whether an API key or a user may have been revoked without a trace here.
     pub(crate) fn may_lack_revocations(&self) -> bool {
         !self.is_current && self.backed_up.web.is_some()
@@ -138,15 +154,18 @@ impl Original {
         }
     }
 
-    /// The users of the restored service, which has this `blueprint`.
-    pub(crate) fn users(&self, purpose: Purpose, blueprint: &Blueprint) -> Users {
+    /// The users of the service that is restored `now`, and has this `blueprint`.
+    pub(crate) fn users(&self, purpose: Purpose, blueprint: &Blueprint, now: Timestamp) -> Users {
         let mut users = self.newest.users.clone();
         users
             .access_as_of
             .take_if(|_| (&blueprint.clients, &blueprint.web) != (&self.newest.clients, &self.newest.web));
-        users.is_successor = purpose == Purpose::TakeOver && !self.is_foreign;
-        users.origin = users.origin.or(self.backed_up.service).filter(|_| users.is_successor);
-        if !users.is_successor {
+        let is_successor = purpose == Purpose::TakeOver && !self.is_foreign;
+        // A clock that is behind must not make it seem older than its predecessors.
+        let earlier = users.took_over.max(self.backed_up.users.took_over);
+        users.took_over = is_successor.then(|| earlier.map_or(now, |earlier| now.max(earlier.plus_ms(1))));
+        users.origin = users.origin.or(self.backed_up.service).filter(|_| is_successor);
+        if !is_successor {
             users.api_keys.clear();
         }
         users
@@ -195,7 +214,7 @@ fn continues(later: &Sighting, backed_up: &Sighting) -> bool {
     // A rescue under a new key keeps the name. Copies of earlier releases have the origin, too.
     later.service == backed_up.service
         || (later.users.origin == backed_up.users.origin.or(backed_up.service)
-            && (later.users.is_successor || later.name == backed_up.name))
+            && (later.users.took_over.is_some() || later.name == backed_up.name))
 }
 
 #[cfg(test)]
@@ -234,7 +253,7 @@ mod tests {
         let mut blueprint = blueprint("shop", 1);
         (blueprint.clients, blueprint.web) = (listed(stated), Some(Web::default()));
         original.adapt(purpose, &mut blueprint);
-        let users = original.users(purpose, &blueprint);
+        let users = original.users(purpose, &blueprint, Timestamp(10));
         (blueprint, users)
     }
 
@@ -245,6 +264,32 @@ mod tests {
         let original = Original::among(revised(9, backed_up), vec![revised(2, stale)], Tenancy::Single);
         assert!(!original.is_gone);
         assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[5]));
+    }
+
+    #[test]
+    fn the_lists_of_a_replaced_service_are_no_newer_than_its_replacement() {
+        // It was replaced at 3, and erased at 9. The backup of its successor is from 5.
+        for (known_at_take_over, newest) in [(None, 5), (Some(Timestamp(2)), 9)] {
+            let mut backed_up = seen("shop", [1, 1], 5, Unknown);
+            (backed_up.users.took_over, backed_up.revision) = (Some(Timestamp(3)), Some(1));
+            backed_up.users.access_as_of = known_at_take_over;
+            let original = Original::among(backed_up, vec![seen("shop", [1, 1], 9, Erased)], Tenancy::Single);
+            assert!(!original.is_gone && original.may_lack_revocations());
+            assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[newest]));
+        }
+    }
+
+    #[test]
+    fn the_last_rotation_under_the_key_of_the_backup_counts_whichever_machine_has_seen_it() {
+        let rotated = |service, at: u8, revision| Sighting {
+            rotation: Some(Rotation { at: Timestamp(at.into()), key: key(at.into()) }),
+            revision: Some(revision),
+            ..seen("shop", [service, 1], 9, Erased)
+        };
+        for (later, last) in [(rotated(1, 6, 1), 6), (rotated(1, 3, 9), 4), (rotated(2, 6, 9), 4)] {
+            let original = Original::among(rotated(1, 4, 5), vec![later], Tenancy::Single);
+            assert_eq!(original.rotation().map(|it| it.key), Some(key(last)));
+        }
     }
 
     #[test]
@@ -272,7 +317,7 @@ mod tests {
     #[test]
     fn only_later_lists_of_the_same_service_replace_those_of_its_backup() {
         let mut successor = seen("other", [2, 1], 6, Recorded);
-        successor.users.is_successor = true;
+        successor.users.took_over = Some(Timestamp(6));
         for (what, other, newest) in [
             ("restored with keys", seen("moved", [1, 1], 6, Recorded), 6),
             ("erased", seen("shop", [1, 1], 6, Erased), 6),
@@ -308,6 +353,6 @@ mod tests {
     #[test]
     fn a_copy_has_no_api_keys_and_is_no_successor() {
         let users = restored(&original(&[]), Copy, &[5]).1;
-        assert!(users.api_keys.is_empty() && users.origin.is_none() && !users.is_successor);
+        assert!(users.api_keys.is_empty() && users.origin.is_none() && users.took_over.is_none());
     }
 }

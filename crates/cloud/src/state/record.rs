@@ -45,6 +45,9 @@ pub struct Record {
     /// The key of the owner. `None` unless the clients are [`Clients::Owner`](smr_plan::Clients::Owner).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<PublicKey>,
+    /// `None` while the administrator has its first key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rotation: Option<Rotation>,
     /// Running replicas that follow earlier clients and settings until they get the new ones.
     #[serde(default, rename = "untold", skip_serializing_if = "BTreeSet::is_empty")]
     pub unconfigured: BTreeSet<ReplicaId>,
@@ -113,6 +116,21 @@ pub struct Record {
     pub watcher: Option<Handle>,
     /// `None` until the deployment has ended.
     pub descriptor: Option<Descriptor>,
+}
+
+/// The last rotation of the administrator's key. Each other key may be stolen.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Rotation {
+    /// It only grows.
+    pub(crate) at: Timestamp,
+    pub(crate) key: PublicKey,
+}
+
+impl Rotation {
+    pub(crate) fn after(previous: Option<Rotation>, key: PublicKey, now: Timestamp) -> Rotation {
+        Rotation { at: previous.map_or(now, |previous| now.max(previous.at.plus_ms(1))), key }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -187,6 +205,7 @@ impl Record {
             relay: None,
             relay_generation: None,
             owner: None,
+            rotation: None,
             unconfigured: BTreeSet::new(),
             lacks_addresses: BTreeSet::new(),
             replicas: Vec::new(),

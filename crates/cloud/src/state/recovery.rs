@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   HOME/services/.NAME/               a draft of the next service, which one rename puts in its place
-//!   HOME/rescued/NAME/N/before/        the previous files, which only `purge --rescued` deletes
+//!   HOME/rescued/NAME/N/before/        the previous files, until `purge --rescued` or `down --erase`
 //!                       fetched/       the previous stores at places
 //!                       unfinished     exists while the previous files may still return
 //! ```

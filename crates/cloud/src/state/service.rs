@@ -308,6 +308,16 @@ impl ServiceDir {
         }
     }
 
+    /// Removes the keys and states that rescues and a failed creation have kept under this name.
+    pub(crate) fn erase_earlier(&self) -> Result<(), ServiceError> {
+        remove_tree(&self.rescued())?;
+        remove_tree(&self.failed())
+    }
+
+    fn failed(&self) -> PathBuf {
+        self.home.join("failed").join(self.name.as_str())
+    }
+
     /// Moves the directory of a replica that was replaced aside, where it stays until the change has ended.
     /// A link to another disk stays for its successor, unless that disk is missing or broken, or the
     /// service is a copy. So does a mount point. A replica under an agent has no files there.
@@ -341,9 +351,8 @@ impl ServiceDir {
     /// Moves the files of a failed service to a directory for inspection, and returns that. Replaces the
     /// files of an earlier failure.
     pub(crate) fn put_aside(&self) -> Result<PathBuf, ServiceError> {
-        let failed = self.home.join("failed");
-        files::private_dir(&failed)?;
-        let path = failed.join(self.name.as_str());
+        let path = self.failed();
+        path.parent().map_or(Ok(()), files::private_dir)?;
         remove_tree(&path)?;
         fs::rename(self.path(), &path).map_err(|error| FileError::io(&path, error))?;
         // They only take up space there.

@@ -11,7 +11,7 @@ use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::{Clients, ServiceName, Web};
 use smr_wire::{ServiceId, Timestamp};
 
-use super::record::Record;
+use super::record::{Record, Rotation};
 use super::record_store::RecordStore;
 use super::service::{Home, entries};
 use super::users::Users;
@@ -28,6 +28,7 @@ pub(crate) struct Sighting {
     pub(crate) clients: Option<Clients>,
     pub(crate) web: Option<Web>,
     pub(crate) users: Users,
+    pub(crate) rotation: Option<Rotation>,
     /// That of the record. `None` for a service without agents.
     pub(crate) revision: Option<u64>,
     pub(crate) at: Timestamp,
@@ -47,10 +48,10 @@ pub(crate) enum Presence {
 
 impl Sighting {
     pub(crate) fn of(record: &Record, at: Timestamp, presence: Presence) -> Sighting {
-        let Record { service, blueprint, users, .. } = record;
+        let &Record { service, ref blueprint, ref users, rotation, .. } = record;
         let (name, clients, web) = (blueprint.name.clone(), blueprint.clients.clone(), blueprint.web.clone());
         let revision = record.revision.as_ref().map(|it| it.number);
-        Sighting { service: *service, name, clients, web, users: users.clone(), revision, at, presence }
+        Sighting { service, name, clients, web, users: users.clone(), rotation, revision, at, presence }
     }
 
     /// Of the services in `home`, and of those that were erased there. A file that cannot be read is left

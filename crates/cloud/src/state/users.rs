@@ -27,13 +27,16 @@ pub struct Users {
     pub(crate) changed: Timestamp,
     /// The service that these lists began at. It stays when the service continues under a new key.
     pub(crate) origin: Option<ServiceId>,
-    /// Whether a restore has made this service to take the place of `origin`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_successor: bool,
+    /// When a restore has made this service to take the place of `origin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) took_over: Option<Timestamp>,
     /// Set while the clients and `[web]` are those that a restore has found: the last time at which they were
     /// known to be current. A later backup may have newer ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access_as_of: Option<Timestamp>,
+    /// At an offer: the listed clients that last only as long as the token with this id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub of_tokens: BTreeMap<PublicKey, u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -59,6 +62,11 @@ pub enum UserChange {
     },
     /// The tokens from the time of the block stay void.
     Unblock(ClientId),
+    /// See [`Users::of_tokens`].
+    Bind {
+        client: PublicKey,
+        token: u64,
+    },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -80,6 +88,7 @@ impl Users {
         match change {
             UserChange::Issue(key, named) => drop(self.api_keys.insert(key, named)),
             UserChange::RevokeKeys(keys) => self.api_keys.retain(|key, _| !keys.contains(key)),
+            UserChange::Bind { client, token } => drop(self.of_tokens.insert(client, token)),
             UserChange::Revoke { id, subject, blocks } => {
                 let it = self.revoked.entry(id).or_insert(Revocation { subject, at: now, is_blocked: false });
                 (it.at, it.is_blocked) = (it.at.max(now), it.is_blocked || blocks);

@@ -59,6 +59,11 @@ impl Record {
         Some(rights)
     }
 
+    /// Follows a change of the list of clients in the blueprint. The supervisor orders the rest.
+    pub fn note_other_clients(&mut self) {
+        (self.unconfigured, self.users.access_as_of) = (self.replica_ids().collect(), None);
+    }
+
     /// Whether the service admits only its owner.
     pub(crate) fn is_private(&self) -> bool {
         self.blueprint.clients == Some(Clients::Owner)

@@ -44,11 +44,16 @@ impl List for Routes {
                 let summary = format!("{summary}; a repeat acts again, whatever its idempotency key is");
                 Route::new(&line, role, id, &summary, answer::<R>)
             }
-            Mode::Change => {
-                Route::new(&line, role, id, summary, |call, Checked(request): Checked<R>| async move {
+            Mode::Change => Route::new(
+                &line,
+                role,
+                id,
+                summary,
+                |call: Call, Checked(mut request): Checked<R>| async move {
+                    request.note_token(call.token.id);
                     submit(&call, request.work()).await
-                })
-            }
+                },
+            ),
         });
     }
 }

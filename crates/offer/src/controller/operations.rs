@@ -163,10 +163,6 @@ impl Controller {
         for left in &removed.left {
             warn!(place = %left.place, what = %left.what, "this stays at a place that is out of reach");
         }
-        if down.remains == Down::ERASE.remains {
-            // A rescue keeps the earlier state.
-            let _ = std::fs::remove_dir_all(self.dir.rescued());
-        }
         Ok(down.answer(on, &removed).into())
     }
 }

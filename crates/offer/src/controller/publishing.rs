@@ -2,12 +2,14 @@
 
 use smr_cloud::{Record, RecordStore};
 use smr_crypto::Digest;
-use smr_offer_state::commands::Publish;
+use smr_offer_state::Caller;
+use smr_offer_state::commands::{ListTokens, Publish};
 use smr_plan::Blueprint;
 use smr_wire::Descriptor;
 
 use super::Controller;
 use super::webhooks::Wanted;
+use crate::owners;
 use crate::server::Failure;
 use crate::web::{SignIn, Site};
 
@@ -23,7 +25,8 @@ impl Controller {
         Ok(())
     }
 
-    /// The provider's machines and its list change without an operation. The supervisor orders the rest.
+    /// The provider's machines, its list and the tokens change without an operation. The supervisor orders
+    /// the rest.
     pub(super) async fn impose_on_record(&self) -> Result<(), Failure> {
         let Some(before) = self.record()?.filter(|record| record.change.is_none()) else { return Ok(()) };
         let mut record = before.clone();
@@ -31,6 +34,12 @@ impl Controller {
         if record.blueprint.web.is_some() {
             // A server that lacks the flag must not bring back a stolen key.
             record.relay_generation = record.relay_generation.max(self.server.relay_generation);
+        }
+        if !record.users.of_tokens.is_empty() {
+            let (server, customer) = (&self.server, &self.service.customer);
+            let list = ListTokens { caller: Caller::Server(customer.clone()), customer: customer.clone() };
+            let tokens = server.ledger.call(list).await?.into_iter().map(|token| token.id).collect();
+            owners::follow_tokens(&mut record, server.key.owner_client(customer).public(), &tokens);
         }
         // While a repair has the lock, this waits for the next round.
         if record != before

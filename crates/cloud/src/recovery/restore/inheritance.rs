@@ -1,6 +1,7 @@
 //! Applies the decisions of [`Original`] to a backup.
 
 use smr_app::host::with_timers_parked;
+use smr_node::clock;
 use smr_plan::{Application, Blueprint, ServiceName};
 use smr_replica::Version;
 use smr_replica::initial_state::InitialState;
@@ -51,7 +52,7 @@ impl Backup {
     /// # Errors
     /// The file has longer lists than a service can have.
     pub fn users(&self, blueprint: &Blueprint) -> Result<Users, UsersFull> {
-        let users = self.original.users(self.purpose, blueprint);
+        let users = self.original.users(self.purpose, blueprint, clock());
         users.check().map(|()| users)
     }
 

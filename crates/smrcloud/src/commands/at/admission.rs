@@ -30,9 +30,10 @@ impl At<'_> {
             }
         }
         // Standard output belongs to the client, so the operation shows no progress.
-        self.offer.submit(service, &Admit { key }, Output { json: true })?;
-        self.output
-            .note(&fitted(&format!("{service} accepts its owners, and now lets in this machine: {key}")));
+        self.offer.submit(service, &Admit::new(key), Output { json: true })?;
+        self.output.note(&fitted(&format!(
+            "{service} accepts its owners, and lets in this machine while its token lasts: {key}"
+        )));
         Ok(())
     }
 }

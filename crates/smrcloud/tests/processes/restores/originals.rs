@@ -1,5 +1,7 @@
 //! A backup and its restores leave the original, its revocations and other backups as they are.
 
+use serde_json::Value;
+
 use super::said;
 use crate::processes::project::Project;
 use crate::processes::until;
@@ -66,10 +68,61 @@ async fn an_encrypted_backup_makes_a_quiet_copy_and_takes_over_only_from_an_eras
     bank.0.run("smrcloud resume copy");
     until("the timer of the copy runs", || bank.balance("copy") == "5").await;
 
-    bank.0.run(&format!(
-        "smrcloud descriptor bank --full >old.json; smrcloud down bank --erase --yes; {RESTORE}"
-    ));
+    bank.0.run(&format!("smrcloud descriptor bank >old.json; smrcloud down bank --erase --yes; {RESTORE}"));
     bank.refuses_bob("./old.json");
     bank.0.run("smrcloud resume bank deposit");
     until("the timer of the original runs", || bank.balance("./old.json") == "5").await;
+}
+
+#[test]
+#[ignore = "starts real replicas; .ci/run runs it"]
+fn a_take_over_brings_no_rotated_key_back() {
+    let bank = Bank(Project::new());
+    bank.0.write("bank.toml", "name = 'bank'\n[application]\nbuiltin = 'bank'\n[wish]");
+    let keys = "../home/services/bank";
+    bank.0.run(&format!(
+        "umask 077; echo words >phrase; smrcloud apply bank.toml; smrcloud call bank open ann
+         smrcloud backup bank file --with-keys --passphrase-file phrase; cp -r {keys} stolen
+         smrcloud administrator rekey bank"
+    ));
+    // The second restore learns of the rotation from the first one.
+    for _ in 0..2 {
+        let restored = bank.0.output(&format!("smrcloud down bank --erase; {RESTORE}"));
+        assert!(restored.status.success() && said(&restored).contains("rotated"), "{}", said(&restored));
+        assert!(!bank.0.output(&format!("cmp stolen/admin.key {keys}/admin.key")).status.success());
+        bank.refuses("smrcloud call bank total --key stolen/owner.key", "refuses this client");
+        assert_eq!(bank.0.run("smrcloud call bank balance ann"), "0");
+    }
+    bank.0.run("smrcloud refresh bank");
+}
+
+#[test]
+#[ignore = "starts real replicas; .ci/run runs it"]
+fn an_old_copy_of_the_directory_continues_only_above_the_slots_that_the_service_has_used() {
+    for faults in [0, 1] {
+        let bank = Bank(Project::new());
+        bank.0.write(
+            "bank.toml",
+            &format!("name = 'bank'\n[application]\nbuiltin = 'bank'\n[wish]\nfaults = {faults}"),
+        );
+        let (services, up) = ("../home/services", "smrcloud up bank.toml --detach");
+        let slot_of = |command: &str| {
+            let answer = bank.0.run(&format!("smrcloud call bank {command} --json"));
+            serde_json::from_str::<Value>(&answer).expect("JSON")["slot"].as_u64().expect("a slot")
+        };
+        bank.0.run(&format!("{up}; smrcloud call bank open ann; smrcloud descriptor bank >old.json"));
+        bank.0.run(&format!("smrcloud down bank; tar -C {services} -cf copy.tar bank; {up}"));
+        bank.0.run("for _ in 1 2 3 4 5; do smrcloud call bank deposit ann 1; done");
+        let used = slot_of("deposit ann 1");
+        bank.0.run(&format!("smrcloud down bank; mv {services}/bank later; tar -C {services} -xf copy.tar"));
+        bank.refuses(up, "`smrcloud rescue bank`");
+        bank.0.run("smrcloud rescue bank --yes");
+        assert!(slot_of("deposit ann 7") > used + 1_000_000);
+        assert_eq!(bank.0.run("smrcloud call old.json balance ann"), "7");
+
+        let kept = || bank.0.run("find ../home -name '*.seed' -o -name '*.key'");
+        assert!(kept().contains("rescued"));
+        bank.0.run("smrcloud down bank --erase");
+        assert_eq!(kept(), "");
+    }
 }
