@@ -58,3 +58,4 @@ pub use recovery::Backups;
 pub use server::StartError;
 pub use start::{Config, Started};
 pub use store_settings::StoreSettings;
+pub use tolerance::BYZANTINE_ZONES;

@@ -141,12 +141,6 @@ impl Server {
         here: Blueprint,
         places: Vec<PlaceUse>,
     ) -> Result<Plan, Refusal> {
-        if service.is_ledger() {
-            let (here, places) = (here.clone(), places.clone());
-            if let Some(next) = self.in_turn(move || crate::tolerance::drained(&here, places)).await? {
-                return Ok(self.sealed_plan(crate::tolerance::spec(&self.key, next.replicas), &next));
-            }
-        }
         // The ledger may have grown since its description was stored.
         let grown = service.is_ledger().then(|| crate::tolerance::spec(&self.key, here.replicas));
         self.plan_again(grown.as_ref().unwrap_or(&service.spec), move |wanted| {

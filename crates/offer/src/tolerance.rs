@@ -10,7 +10,7 @@ use crate::key::Key;
 use crate::planning::{self, Wanted};
 
 /// With so many zones, the ledger survives an intruder on one machine.
-pub(crate) const BYZANTINE_ZONES: usize = 4;
+pub const BYZANTINE_ZONES: usize = 4;
 
 /// The ledger `here` with the group for so many zones, at these places.
 pub(crate) fn regrouped(here: &Blueprint, zones: usize, places: &[PlaceUse]) -> Result<Blueprint, Refusal> {

@@ -24,7 +24,7 @@ pub struct Admit {
     /// The public key of the client, which may then do everything.
     #[schemars(with = "String", pattern(r"^[0-9a-f]{64}$"))]
     pub key: PublicKey,
-    /// The server overwrites it.
+    /// The id of the token with which the key ends. The server sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     token: Option<u64>,

@@ -52,7 +52,15 @@ fn for_customer(service: &Service<'_>, removed: &Removed) -> Answer {
     };
     let (name, endings) = (removed.name.clone(), removed.endings.clone());
     let kept = removed.kept.as_ref().map(|_| "the offer".into());
-    let own = Removed { name, endings, kept, left: Vec::new(), disks: Vec::new(), archive_lags: false };
+    let own = Removed {
+        name,
+        endings,
+        kept,
+        left: Vec::new(),
+        disks: Vec::new(),
+        archive_lags: false,
+        unrescued: None,
+    };
     let answer = service.answer(&own, &words(&own));
     Answer { warnings: removed.left.iter().map(warning).collect(), text: fitted(&answer.text), ..answer }
 }
@@ -91,6 +99,10 @@ pub fn words(removed: &Removed) -> String {
         format!("\n{dir} stays, with the keys and data of replica {replica}. Delete it yourself.")
     });
     let lag = removed.archive_lags.then(|| "\nThe archive may lack the last commands.".to_owned());
-    let lost: String = left.chain(disks).chain(lag).collect();
+    let unrescued = removed.unrescued.iter().map(|dir| {
+        let (dir, name) = (dir.display(), &removed.name);
+        format!("\n{dir} stays, with the keys and data from before an interrupted rescue. `smrcloud rescue {name}` continues from it.")
+    });
+    let lost: String = left.chain(disks).chain(lag).chain(unrescued).collect();
     format!("{} is down: replicas ended: {ended}; {data}{lost}", removed.name)
 }

@@ -36,7 +36,8 @@ use crate::state::service::{Home, ServiceDir, ServiceError};
 use crate::state::sightings::{Presence, Sighting};
 
 /// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory
-/// of the service if `erase` is set, or if it contains no state. Only `erase` deletes its earlier states.
+/// of the service if `erase` is set, or if it contains no state. Only `erase` deletes its earlier states,
+/// unless an interrupted rescue still needs them.
 ///
 /// # Errors
 /// There is no such service, or it cannot be stopped.
@@ -50,14 +51,16 @@ pub async fn remove(
 ) -> Result<Removed, RemoveError> {
     let service = home.service(name);
     let _lock = service.lock_between_repairs().await?;
-    if !service.exists() {
+    if !(service.exists() || erase && service.has_earlier()) {
         return Err(RemoveError::Unknown { name: name.clone(), known: home.services()? });
     }
+    // These files are the only copy of the service that the attempt was to continue.
+    let unrescued = service.revocable_rescue().filter(|_| erase);
     let removed = remove_locked(service.clone(), provider, time_limit, erase, losses).await?;
-    if erase {
+    if erase && unrescued.is_none() {
         service.erase_earlier()?;
     }
-    Ok(removed)
+    Ok(Removed { unrescued, ..removed })
 }
 
 /// Stops a service, and keeps its state on disk even if it was in memory. Replicas that count as `lost` need
@@ -130,6 +133,7 @@ async fn remove_locked(
             left: Vec::new(),
             disks: Vec::new(),
             archive_lags: false,
+            unrescued: None,
         });
     };
     let strangers = if erase { wake_agents(&service, &record, provider).await? } else { 0 };
@@ -216,13 +220,14 @@ async fn remove_locked(
     }
     let disks = if kept.is_none() { service.disks(&record) } else { Vec::new() };
     if kept.is_none() {
-        service.erase()?;
         let is_gone = left.is_empty() && lost.is_empty() && strangers == 0;
         let presence = if is_gone { Presence::Erased } else { Presence::Unknown };
+        let last = Sighting::in_dir(&service, &record, clock(), presence);
+        service.erase()?;
         // Without the note, a restore only asks for more.
-        let _ = Sighting::of(&record, clock(), presence).keep(service.home());
+        let _ = last.keep(service.home());
     }
-    Ok(Removed { name: name.clone(), endings, kept, left, disks, archive_lags })
+    Ok(Removed { name: name.clone(), endings, kept, left, disks, archive_lags, unrescued: None })
 }
 
 /// Starts the agents that have ended, and returns how many of them do not obey the key of this machine.
@@ -311,6 +316,9 @@ pub struct Removed {
     /// Whether the archive may lack the last commands.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub archive_lags: bool,
+    /// The files from before an interrupted rescue, from which a repeated one continues.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unrescued: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -378,6 +386,29 @@ mod tests {
     use crate::state::record::ReplicaRecord;
     use crate::state::service::tests::blueprint;
     use smr_node::running::runs;
+
+    #[tokio::test]
+    async fn an_erasure_takes_the_earlier_states_but_not_the_source_of_an_interrupted_rescue() {
+        let dir = tempfile::tempdir().unwrap();
+        let (home, name) = (Home::at(dir.path().join("home")), ServiceName::new("kv").unwrap());
+        let (service, provider) = (home.service(&name), Processes::default());
+        let erase = async || remove(&home, &name, &provider, Duration::ZERO, true, Losses::Allowed).await;
+        service.create().unwrap();
+        let failed = service.put_aside().unwrap();
+        assert!(erase().await.is_ok() && !failed.exists());
+        assert!(matches!(erase().await, Err(RemoveError::Unknown { .. })));
+
+        service.create().unwrap();
+        let aside = service.rescue_dir(service.next_rescue().unwrap());
+        service.set_aside(&aside).unwrap();
+        service.create().unwrap();
+        for _ in 0..2 {
+            assert_eq!(erase().await.unwrap().unrescued.as_ref(), Some(&aside));
+            assert!(!service.exists() && service.revocable_rescue().is_some());
+        }
+        service.make_rescue_final().unwrap();
+        assert!(erase().await.is_ok() && !service.rescued().exists());
+    }
 
     #[tokio::test]
     async fn nothing_is_erased_or_stopped_while_a_replica_runs_out_of_reach() {

@@ -298,7 +298,9 @@ pub enum Unrestored {
     Occupied(Left),
     #[error("the backup has no keys")]
     NoKeys,
-    #[error("the administrator's key in the backup is not that of its state; restore with `--new-key`")]
+    #[error(
+        "the administrator's key in the backup is damaged, or not that of its state; restore with `--new-key`"
+    )]
     OtherAdministrator,
     #[error("the backup has usable keys of {created} replicas, but {needed} are needed{}", after(last.as_ref()))]
     TooFewKeys { created: usize, needed: usize, last: Option<RestoreError> },

@@ -71,10 +71,7 @@ impl Original {
         later.retain(|it| {
             is_replaced(it) || it.service != backed_up.service || it.revision >= backed_up.revision
         });
-        for it in later.iter_mut().filter(|it| is_replaced(it)) {
-            // They may still be newer than those of the backup that has replaced it.
-            (it.at, it.presence) = (it.at.min(backed_up.users.took_over.unwrap_or(it.at)), Presence::Unknown);
-        }
+        later.iter_mut().filter(|it| is_replaced(it)).for_each(|it| it.presence = Presence::Unknown);
         // A later backup shows that another machine has restored the service.
         let is_erased = |it: &Sighting| {
             (it.service, it.presence) == (backed_up.service, Presence::Erased) && it.at >= backed_up.at
@@ -84,9 +81,14 @@ impl Original {
         let is_current =
             is_gone || later.iter().any(|it| is_recorded(it) && it.users.changed >= backed_up.users.changed);
         let all = || std::iter::once(&backed_up).chain(&later);
-        let mut newest = all().max_by_key(|it| it.access_as_of()).unwrap_or(&backed_up).clone();
+        // The lists of a replaced service may still be newer than the backup that has replaced it.
+        let as_of = |it: &Sighting| {
+            let later = all().map(|other| other.users.took_over).filter(|other| *other > it.users.took_over);
+            later.flatten().fold(it.access_as_of(), Timestamp::min)
+        };
+        let mut newest = all().max_by_key(|it| as_of(it)).unwrap_or(&backed_up).clone();
         let users = &all().max_by_key(|it| it.users.changed).unwrap_or(&backed_up).users;
-        newest.users = Users { access_as_of: Some(newest.access_as_of()), ..users.clone() };
+        newest.users = Users { access_as_of: Some(as_of(&newest)), ..users.clone() };
         for (id, revocation) in &mut newest.users.revoked {
             revocation.subject = all().find_map(|it| it.users.revoked.get(id)?.subject.clone());
         }
@@ -277,6 +279,14 @@ mod tests {
             assert!(!original.is_gone && original.may_lack_revocations());
             assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[newest]));
         }
+    }
+
+    #[test]
+    fn a_successor_has_newer_lists_than_its_original_that_is_erased_later() {
+        let mut successor = seen("other", [1, 1], 7, Recorded);
+        successor.users.took_over = Some(Timestamp(6));
+        let original = original(&[successor, seen("shop", [1, 1], 9, Erased)]);
+        assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[7]));
     }
 
     #[test]

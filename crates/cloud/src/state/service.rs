@@ -218,6 +218,12 @@ impl ServiceDir {
         Ok(seed_file(&self.administrator_file()?)?)
     }
 
+    /// The public half of the administrator's key. Unlike the other calls, this never creates a key.
+    pub(crate) fn stored_administrator(&self) -> Option<PublicKey> {
+        let seed = Zeroizing::new(files::read_secret(&self.path().join("admin.key"), 32).ok()??);
+        Some(IdentityKey::from_seed(seed[..].try_into().ok()?).public())
+    }
+
     /// The key that the administrator is about to have. It is created at the first call.
     pub(crate) fn next_administrator(&self) -> Result<Zeroizing<[u8; 32]>, ServiceError> {
         Ok(seed_file(&self.next_administrator_file())?)
@@ -308,7 +314,11 @@ impl ServiceDir {
         }
     }
 
-    /// Removes the keys and states that rescues and a failed creation have kept under this name.
+    /// Whether a rescue or a failed creation has kept keys and states under this name.
+    pub fn has_earlier(&self) -> bool {
+        self.rescued().exists() || self.failed().exists()
+    }
+
     pub(crate) fn erase_earlier(&self) -> Result<(), ServiceError> {
         remove_tree(&self.rescued())?;
         remove_tree(&self.failed())

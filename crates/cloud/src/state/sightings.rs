@@ -13,7 +13,7 @@ use smr_wire::{ServiceId, Timestamp};
 
 use super::record::{Record, Rotation};
 use super::record_store::RecordStore;
-use super::service::{Home, entries};
+use super::service::{Home, ServiceDir, entries};
 use super::users::Users;
 
 /// Most erased services that are remembered. The earliest one is forgotten first.
@@ -54,13 +54,28 @@ impl Sighting {
         Sighting { service, name, clients, web, users: users.clone(), rotation, revision, at, presence }
     }
 
+    /// Of a service on this machine. A record of an earlier release notes no rotation, but the key shows it.
+    pub(crate) fn in_dir(
+        service: &ServiceDir,
+        record: &Record,
+        at: Timestamp,
+        presence: Presence,
+    ) -> Sighting {
+        let unnoted = || {
+            let (first, key) = (service.genesis()?.administrator, service.stored_administrator()?);
+            (key != first).then_some(Rotation { at: Timestamp(0), key })
+        };
+        Sighting { rotation: record.rotation.or_else(unnoted), ..Sighting::of(record, at, presence) }
+    }
+
     /// Of the services in `home`, and of those that were erased there. A file that cannot be read is left
     /// out, and so is an unfinished restore under the name `restored`.
     pub(crate) fn all(home: &Home, restored: &ServiceName) -> Vec<Sighting> {
         let recorded = home.services().unwrap_or_default().into_iter().filter_map(|name| {
             let service = home.service(&name);
             let record = service.record().ok()?.filter(|it| name != *restored || !it.is_being_restored())?;
-            Some(Sighting::of(&record, modified(&service.path().join("service.json")), Presence::Recorded))
+            let at = modified(&service.path().join("service.json"));
+            Some(Sighting::in_dir(&service, &record, at, Presence::Recorded))
         });
         let erased = entries(&dir(home.path())).unwrap_or_default();
         let erased = erased.iter().filter_map(|path| files::read_json(path, FILE_BYTES_MAX).ok()?);
@@ -73,16 +88,25 @@ impl Sighting {
     }
 
     /// Stores the sighting of a service that is removed from `home`.
-    pub(crate) fn keep(mut self, home: &Path) -> Result<(), FileError> {
+    pub(crate) fn keep(self, home: &Path) -> Result<(), FileError> {
         let Some(service) = self.service else { return Ok(()) };
-        self.users.revoked.values_mut().for_each(|revocation| revocation.subject = None);
+        let noted = files::read_json(&file(home, service), FILE_BYTES_MAX).ok().flatten();
+        let mut note = noted.into_iter().fold(self, Sighting::over);
+        note.users.revoked.values_mut().for_each(|revocation| revocation.subject = None);
         files::private_dir(&dir(home))?;
-        let json = serde_json::to_vec(&self).expect("plain data");
+        let json = serde_json::to_vec(&note).expect("plain data");
         files::write_atomically(&file(home, service), &json, Secrecy::Secret)?;
         let mut all = entries(&dir(home))?;
         all.sort_by_cached_key(|path| modified(path));
         let mut forgotten = all.iter().rev().skip(ERASED_MAX);
         forgotten.try_for_each(|path| fs::remove_file(path).map_err(|error| FileError::io(path, error)))
+    }
+
+    /// A service and its successor under the same key share a note. The successor knows more, whichever is
+    /// erased last.
+    fn over(self, noted: Sighting) -> Sighting {
+        let rotation = self.rotation.into_iter().chain(noted.rotation).max_by_key(|it| it.at);
+        Sighting { rotation, ..if self.users.took_over < noted.users.took_over { noted } else { self } }
     }
 
     /// Notes that an erased service exists again.
@@ -106,4 +130,27 @@ fn modified(path: &Path) -> Timestamp {
         .ok()
         .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
     Timestamp(since.and_then(|it| it.as_millis().try_into().ok()).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use smr_crypto::{Digest, PublicKey};
+
+    use super::*;
+    use crate::state::service::tests::blueprint;
+
+    #[test]
+    fn the_note_of_a_successor_outlasts_the_erasure_of_its_original() {
+        let record = Record { service: Some(ServiceId(Digest([1; 32]))), ..Record::new(blueprint("kv", 1)) };
+        let original = Sighting::of(&record, Timestamp(9), Presence::Erased);
+        let mut successor = Sighting { clients: Some(Clients::Listed([].into())), ..original.clone() };
+        successor.users.took_over = Some(Timestamp(2));
+        successor.rotation = Some(Rotation { at: Timestamp(3), key: PublicKey([3; 32]) });
+        for erased in [[&original, &successor], [&successor, &original]] {
+            let dir = tempfile::tempdir().unwrap();
+            let home = Home::at(dir.path().join("home"));
+            erased.into_iter().for_each(|it| it.clone().keep(home.path()).unwrap());
+            assert_eq!(Sighting::all(&home, &original.name), std::slice::from_ref(&successor));
+        }
+    }
 }

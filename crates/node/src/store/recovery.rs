@@ -175,7 +175,7 @@ pub(super) fn begin(
 fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, DiskError> {
     let dir = replica.join(STORE_DIR);
     // `up` accepts copies only if no votes are missing, and then they are copies no longer.
-    if may_forget(genesis) && is_copy(replica) == Some(true) {
+    if is_copy(replica) == Some(true) {
         return Err(DiskError::Old(dir));
     }
     let files = Files::open(&dir)?;

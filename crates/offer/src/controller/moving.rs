@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::{Controller, RETRY_AFTER};
 use crate::machines::moves::{Candidate, next_pause};
 use crate::server::Failure;
+use crate::tolerance;
 
 /// The attempts of a service to leave its places.
 #[derive(Default)]
@@ -96,8 +97,12 @@ impl Controller {
         if turn.is_none() && !service.is_ledger() {
             return Ok(());
         }
-        let (wanted, places) = (record.wanted_blueprint().clone(), candidate.targets(places));
-        let plan = Some(self.server.plan_move(&service, wanted, places).await?);
+        let (server, wanted) = (&self.server, record.wanted_blueprint().clone());
+        let smaller = service.is_ledger().then(|| tolerance::drained(&wanted, places.clone())).flatten();
+        let plan = Some(match smaller {
+            Some(next) => server.sealed_plan(tolerance::spec(&server.key, next.replicas), &next),
+            None => server.plan_move(&service, wanted, candidate.targets(places)).await?,
+        });
         // The operation may begin before the ledger's reply arrives.
         self.moving.replace_with(|before| Moving { obstacle: None, turn, failed: before.failed });
         let submit = Submit { service: service.name, version: Some(service.version), work, plan };

@@ -163,6 +163,10 @@ impl Controller {
         for left in &removed.left {
             warn!(place = %left.place, what = %left.what, "this stays at a place that is out of reach");
         }
+        if removed.unrescued.is_some() {
+            // The offer forgets the service, so no rescue can follow.
+            let _ = std::fs::remove_dir_all(self.dir.rescued());
+        }
         Ok(down.answer(on, &removed).into())
     }
 }

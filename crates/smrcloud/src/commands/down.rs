@@ -79,7 +79,7 @@ impl Down {
         }
         let name = services::name(&self.service)?;
         let dir = services::home()?.service(&name);
-        if self.asks_before_erasing() && dir.path().exists() {
+        if self.asks_before_erasing() && (dir.path().exists() || dir.has_earlier()) {
             self.confirm_erasure()?;
         }
         let losses = if self.abandon { Losses::Allowed } else { Losses::Refused };

@@ -6,6 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use smr_offer::BYZANTINE_ZONES;
 use smr_offer::documents::{Draining, PlaceRoom};
 use smr_offer_state::Health;
 use smr_plan::PlaceName;
@@ -55,7 +56,8 @@ impl Places {
 
 fn was_fourth_zone(all: &[PlaceRoom], drained: &PlaceName) -> bool {
     let open = BTreeSet::from_iter(all.iter().filter(|it| !it.drained).map(|it| &it.zone));
-    open.len() == 3 && all.iter().any(|it| it.name == drained.as_str() && !open.contains(&it.zone))
+    open.len() + 1 == BYZANTINE_ZONES
+        && all.iter().any(|it| it.name == drained.as_str() && !open.contains(&it.zone))
 }
 
 fn until_empty(offer: &Offer, name: &PlaceName, output: Output) -> Result<(), Trouble> {

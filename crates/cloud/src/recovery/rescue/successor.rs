@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use smr_crypto::Digest;
+use smr_node::clock;
 use smr_os::files::{self, Secrecy};
 use smr_plan::{Application, Blueprint};
 use smr_replica::initial_state::InitialState;
@@ -21,6 +22,7 @@ use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
 use crate::state::recovery::{OpenRecovery, OpenRescue, Predecessor, before};
 use crate::state::service::ServiceDir;
+use crate::state::sightings::{Presence, Sighting};
 
 /// The parts of the service that continues.
 pub(super) struct Successor {
@@ -111,6 +113,8 @@ impl Successor {
         match report.key {
             Key::Kept => Ok(Start::of(self.under_old_key(service, &old, recovery, &aside)?, options)),
             Key::New => {
+                // A backup may bring the old key back, and its restore has to know of later revocations.
+                Sighting::in_dir(service, &old, clock(), Presence::Unknown).keep(service.home())?;
                 let mut users = old.users;
                 users.origin = users.origin.or(old.service);
                 self.under_new_key(service, &DeployOptions { users, ..options.clone() }, recovery, &aside)

@@ -145,6 +145,30 @@ async fn extended_an_erased_service_leaves_nothing_after_an_interrupted_move_and
     .await;
 }
 
+#[tokio::test]
+#[ignore = "needs root, bubblewrap and sshd; .ci/full runs it"]
+async fn extended_the_ledger_gives_up_a_drained_fourth_zone_and_takes_it_again() {
+    let (fleet, project) = Fleet::start(8);
+    let (scene, _first) = Scene::start(project, FIRST);
+    let group = || {
+        let status = get(&scene, "services/ledger")["status"].take();
+        (status["verdict"] == "healthy")
+            .then(|| (status["protocol"].clone(), machines(&scene, "ledger").len()))
+    };
+    until("the ledger survives an intruder", || group() == Some(("pbft".into(), 4))).await;
+    let used = machines(&scene, "ledger");
+    let spare = (0..PLACES.len()).find(|it| !used.contains(it)).expect("one of five");
+    scene.run("provider", &format!("places --drain {}", PLACES[spare]));
+    let drained =
+        scene.project.output(&scene.line("provider", &format!("places --drain {}", PLACES[used[0]])));
+    let said = String::from_utf8_lossy(&drained.stderr);
+    assert!(drained.status.success() && said.contains("survives no intruder"), "{said}");
+    until("it has three replicas", || group() == Some(("paxos".into(), 3))).await;
+    assert_eq!(fleet.agents()[used[0]], "");
+    scene.run("provider", &format!("places --open {}", PLACES[spare]));
+    until("it has four again", || group() == Some(("pbft".into(), 4))).await;
+}
+
 fn get(scene: &Scene, path: &str) -> Value {
     scene.ask(&scene.provider, &format!("GET /v1/{path}"), "").body
 }
