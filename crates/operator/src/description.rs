@@ -109,7 +109,6 @@ pub(crate) fn text(
     let places = (1..=in_zone).flat_map(|number| labels.iter().map(move |label| (number, *label)));
     let mut description = stated(&SECTIONS);
     description.insert("name".to_owned(), name.as_str().into());
-    description.entry("wish").or_insert(json!({}));
     description.insert(
         "place".to_owned(),
         places.take(PLACES_MAX).map(|(number, label)| place(number, label)).collect(),

@@ -195,9 +195,10 @@ impl Description {
         let rules = rules::rules(&mut reader, application.as_ref().map(|(it, _)| it));
         let is_unconfirmed = admission::is_unconfirmed(&mut reader, application.as_ref().map(|(it, _)| it));
         let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
+        let wish_at = reader.section(Section::Wish).or_else(|| reader.section(Section::Application));
         let (places, places_at) = match offer {
             None => (places::places(&mut reader), reader.stated(Section::Root, "place")),
-            Some(offer) => (offer.places.clone(), reader.section(Section::Wish)),
+            Some(offer) => (offer.places.clone(), wish_at.clone()),
         };
         let wishes = wishes::wishes(&mut reader, &places);
         let stated =
@@ -256,7 +257,7 @@ impl Description {
                 trusted_hardware,
                 scheduler,
                 spans: Spans {
-                    wish: reader.section(Section::Wish)?,
+                    wish: wish_at?,
                     wishes: stated,
                     faults: faults_at,
                     against: against_at,
@@ -494,7 +495,6 @@ fn fault_model(reader: &mut Reader<'_>, found: &Found<&str>, wishes: &Wishes) ->
 
 /// The default is the safe choice.
 fn durability(reader: &mut Reader<'_>) -> Option<Durability> {
-    reader.section(Section::Wish)?;
     if reader.stated(Section::Wish, "durability").is_none() {
         return Some(Durability::Disk);
     }

@@ -267,8 +267,7 @@ impl<'a> Reader<'a> {
         let mut reader = Reader::of_root(file, text, document);
         reader.refuse_unknown(Section::Root);
         reader.open(Section::Application, "application");
-        reader.open(Section::Wish, "wish");
-        for key in ["scheduler", "protocol", "access", "settings", "backups", "dev", "web"] {
+        for key in ["wish", "scheduler", "protocol", "access", "settings", "backups", "dev", "web"] {
             if let Some(section) = reader.stated(Section::Root, key).and(Section::begun_by(key)) {
                 reader.open(section, key);
             }

@@ -72,15 +72,9 @@ error: [application] names no application
 2 | [application]
   |  ^^^^^^^^^^^
   = help: add builtin = \"kv\" for the example that comes along, or program =
-          \"path to your binary\", or command = [\"python3\", \"app.py\"]
-
-error: the section [wish] is missing
- --> kv.toml:2:14
-  |
-2 | [application]
-  |              ^
-  = help: add a line `[wish]`, and below it for example: survives = [\"machine\"]"
+          \"path to your binary\", or command = [\"python3\", \"app.py\"]"
     );
+    assert!(complaint("name = \"kv\"\n").starts_with("error: the section [application] is missing"));
     assert_eq!(
         complaint("[application]\nbuiltin = \"kv\"\n[wish]\n"),
         "\

@@ -24,7 +24,7 @@ const LISTED: [u8; 32] = [9; 32];
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_new_service_admits_only_its_owner_until_its_description_opens_it() {
     let project = Project::new();
-    let plain = "name = 'kv'\n[application]\nbuiltin = 'kv'\n[wish]\n";
+    let plain = "name = 'kv'\n[application]\nbuiltin = 'kv'\n";
     project.write("kv.toml", plain);
     project.write("load.txt", "get a");
     let _erased = Erased(&project);
