@@ -13,6 +13,7 @@ pub mod point_in_time;
 pub mod purge;
 pub mod rescue;
 pub mod restore;
+mod rotated_key;
 pub mod scheduled;
 mod succession;
 pub mod timers;

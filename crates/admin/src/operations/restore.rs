@@ -1,7 +1,7 @@
 //! Makes a service from a backup.
 
 use futures_util::future::{Either, select};
-use smr_cloud::restore::{AdministratorKey, Backup, HeldTimers, Purpose, restore};
+use smr_cloud::restore::{AdministratorKey, Backup, HeldTimers, Purpose, REPLACED, restore};
 use smr_cloud::users::Users;
 use smr_cloud::{DeployOptions, ProgramSource, Progress};
 use smr_plan::Blueprint;
@@ -35,9 +35,7 @@ impl Restore<'_> {
             return Err(Error::failed("it was interrupted, and nothing was restored"));
         };
         if restored.map_err(Error::failed)? == AdministratorKey::Replaced {
-            let text = "the administrator's key was rotated after the backup, so the service has a new one. \
-                        Replace the copies of admin.key and owner.key, and the grants of zones";
-            warn(service, text.to_owned());
+            warn(service, REPLACED.to_owned());
         }
         Ok(DeployOptions { program: ProgramSource::Current, is_restored: true, ..options.clone() })
     }

@@ -2,7 +2,7 @@
 
 use schemars::{Schema, SchemaGenerator};
 use smr_app::host::timers::{TimerAction, TimerStateKind};
-use smr_cloud::timers::{self, ListedTimer, TimerGroup, TimerReport, TimerRequest};
+use smr_cloud::timers::{self, HELD_REASON, ListedTimer, TimerGroup, TimerReport, TimerRequest};
 use smr_offer_state::{Answer, Role};
 use smr_text::layout::{fitted, table};
 use smr_text::time::span;
@@ -92,7 +92,12 @@ fn render(service: &str, TimerReport { time_ms, total, groups, timers, .. }: &Ti
     if (timers.len() as u64) < *total {
         parts.push(format!("{} of {}; --limit shows more", timers.len(), counted(*total)));
     }
-    if groups.iter().any(|group| group.state == TimerStateKind::Parked) {
+    let parked = || groups.iter().filter(|group| group.state == TimerStateKind::Parked);
+    let is_held = |group: &TimerGroup| group.reason.as_deref() == Some(HELD_REASON);
+    if parked().any(is_held) {
+        parts.push(format!("`smrcloud resume {service}` starts the timers that a restore holds."));
+    }
+    if !parked().all(is_held) {
         parts.push(fitted(&format!(
             "`smrcloud logs {service}` has the tracebacks. Once the cause is fixed:\n  \
              smrcloud timers {service} retry --parked --verb VERB"

@@ -219,14 +219,14 @@ async fn remove_locked(
         let _ = provider.clear(&handle, remains).await;
     }
     let disks = if kept.is_none() { service.disks(&record) } else { Vec::new() };
+    let is_gone = kept.is_none() && left.is_empty() && lost.is_empty() && strangers == 0;
+    let presence = if is_gone { Presence::Erased } else { Presence::Unknown };
+    let last = Sighting::in_dir(&service, &record, clock(), presence);
     if kept.is_none() {
-        let is_gone = left.is_empty() && lost.is_empty() && strangers == 0;
-        let presence = if is_gone { Presence::Erased } else { Presence::Unknown };
-        let last = Sighting::in_dir(&service, &record, clock(), presence);
         service.erase()?;
-        // Without the note, a restore only asks for more.
-        let _ = last.keep(service.home());
     }
+    // A full disk must not prevent the stop.
+    let _ = last.keep(service.home());
     Ok(Removed { name: name.clone(), endings, kept, left, disks, archive_lags, unrescued: None })
 }
 

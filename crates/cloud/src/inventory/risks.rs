@@ -19,6 +19,7 @@ use crate::inventory::mistakes::{self, Mistake};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
 use crate::inventory::stalls::{common_state, last_resort};
+use crate::state::recovery::HELD_REASON;
 
 /// The usual reason why a command differs between replicas, and its cure.
 pub(super) const DETERMINISM: &str = "Take time and random values from `ctx`. In Python and JavaScript, \
@@ -275,9 +276,13 @@ fn waiting_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>
 }
 
 fn parked_timers(Blueprint { name, .. }: &Blueprint, reports: &VitalReports<'_>) -> Words {
-    let first = first_timer(reports.listed(|vitals| vitals.timers.first_parked.as_deref()));
+    let first = reports.listed(|vitals| vitals.timers.first_parked.as_deref());
+    if first.is_some_and(|words| words.ends_with(HELD_REASON)) {
+        let cause = "The timers of a restored service wait, so that they repeat no effect of the original.";
+        return (cause.to_owned(), format!("`smrcloud resume {name}` starts them."));
+    }
     (
-        format!("Timers are parked, and do not run.{first}"),
+        format!("Timers are parked, and do not run.{}", first_timer(first)),
         format!(
             "`smrcloud timers {name} --parked` lists them. Fix the cause, then type \
              `smrcloud timers {name} retry --parked --verb VERB`, or `cancel` in place of `retry`."

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_node::local::Local;
 use smr_os::files::FileError;
-use smr_plan::{Blueprint, Choice};
+use smr_plan::{Blueprint, Choice, Clients};
 use smr_replica::Version;
 use smr_wire::ReplicaId;
 
@@ -295,6 +295,11 @@ impl Round<'_> {
         if let Some(rights) = before.rights().filter(|_| asked.clients.is_none() && !self.record.is_private())
         {
             self.report(Progress::KeepsClients { listed: rights.len() });
+        }
+        if self.record.is_private() && matches!(asked.clients, Some(Clients::Listed(_) | Clients::Named(_))) {
+            let text =
+                "the list of clients replaces the owner, so calls from this machine now need --key too";
+            self.report(Progress::Warning { text: text.to_owned() });
         }
         match (&asked.settings, before.settings.clone(), &self.wanted.genesis) {
             (Some(asked), _, Some(genesis)) => {

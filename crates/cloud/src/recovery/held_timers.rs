@@ -14,10 +14,8 @@ use super::timers::TimersError;
 use crate::provider::Provider;
 use crate::reconciler::timers::order;
 use crate::state::record::Record;
+use crate::state::recovery::HELD_REASON;
 use crate::state::service::ServiceDir;
-
-/// It is stored with each timer, so it is short, and never changes.
-pub(crate) const REASON: &str = "restored; waits for `smrcloud resume`";
 
 /// Most verbs of one order, so that it fits into a system entry.
 const VERBS_MAX: usize = 64;
@@ -65,7 +63,7 @@ struct Group {
 impl Parked {
     fn add(&mut self, timer: &Timer) {
         if self.all().includes(timer) {
-            let is_held = timer.state.reason().is_some_and(|reason| reason == REASON);
+            let is_held = timer.state.reason().is_some_and(|reason| reason == HELD_REASON);
             let group = if is_held { &mut self.held } else { &mut self.others };
             group.add(&timer.name, &timer.verb());
         }

@@ -28,6 +28,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_node::backup::RestoreError;
+use smr_node::clock;
 use smr_node::identity::IdentityError;
 use smr_node::replay::Endless;
 use smr_os::files::FileError;
@@ -49,6 +50,8 @@ use crate::provider::machine::Location;
 use crate::provider::{Left, Provider, ProviderError};
 use crate::reconciler::administrator::Administrator;
 use crate::recovery::placement::{Contradiction, at_places_of};
+use crate::recovery::rotated_key::{NotReplaced, REPLACED};
+use crate::recovery::succession::Original;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -58,6 +61,9 @@ use crate::state::record_store::RecordStore;
 use crate::state::recovery::{SUCCESSION_FILE, before};
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 pub use crate::state::statement;
+
+const UPDATED: &str =
+    "the files are an old copy, so the service gets the clients and API keys of its last `down`";
 
 /// What the administrator decides beforehand.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -367,11 +373,11 @@ impl Examined {
         home: &Home,
         provider: &dyn Provider,
         options: &DeployOptions,
-        on_progress: impl FnMut(Progress),
+        mut on_progress: impl FnMut(Progress),
         interrupted: impl Future<Output = ()>,
     ) -> Result<Rescued, RescueError> {
         self.check()?;
-        let Examined { report, left, record, successor } = self;
+        let Examined { report, left, mut record, successor } = self;
         let (service, name, key) = (home.service(&report.name), report.name.clone(), report.key);
         if let Some(successor) = &successor {
             successor.check_places(key, provider).await?;
@@ -379,9 +385,19 @@ impl Examined {
         let _lock = lock_unchanged(&service, &record)?;
         let findings = Findings { report, left };
         let Start { blueprint, options, recovery } = match successor {
-            Some(successor) => successor
-                .store(&service, record, &findings, options)
-                .map_err(|error| undone(&service, error))?,
+            Some(mut successor) => {
+                if let Some(original) = Original::of_copy(home, &record) {
+                    original.update(&mut record, &mut successor.blueprint, clock());
+                    on_progress(Progress::Warning { text: UPDATED.to_owned() });
+                }
+                let (rotation, stored) =
+                    (record.rotation, successor.store(&service, record, &findings, options));
+                let start = stored.map_err(|error| undone(&service, error))?;
+                if service.record()?.is_some_and(|new| new.rotation != rotation) {
+                    on_progress(Progress::Warning { text: REPLACED.to_owned() });
+                }
+                start
+            }
             None => Start::of(record, options),
         };
         let aside = service.rescue_dir(recovery.rescue.as_ref().expect("it is a rescue").number);
@@ -476,6 +492,8 @@ pub enum RescueError {
     Unreadable { why: String },
     #[error("cannot create replica {replica}: {why}")]
     Replica { replica: ReplicaId, why: RestoreError },
+    #[error(transparent)]
+    Rotated(#[from] NotReplaced),
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error(transparent)]

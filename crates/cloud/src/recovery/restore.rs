@@ -8,7 +8,6 @@
 //! In both cases [`crate::deploy()`] then brings the replicas to their places, and starts them. A repeated
 //! restore continues an interrupted one.
 
-mod administrator;
 mod inheritance;
 mod original;
 
@@ -35,6 +34,7 @@ use crate::reconciler::described::Described;
 use crate::recovery::backup::after;
 use crate::recovery::backup::keys::{KeyError, Keys};
 use crate::recovery::placement;
+use crate::recovery::rotated_key::{self, NotReplaced};
 use crate::state::blueprint::needed;
 use crate::state::builds::Runs;
 use crate::state::error::DeployError;
@@ -46,12 +46,12 @@ use crate::state::recovery::OpenRecovery;
 use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
-pub use self::administrator::AdministratorKey;
 pub use self::inheritance::HeldTimers;
 pub use self::original::find as find_original;
 pub use crate::recovery::backup::file::{Backup, BadBackup};
 pub use crate::recovery::backup::program::Build;
 pub use crate::recovery::placement::{Contradiction, at_places_of};
+pub use crate::recovery::rotated_key::{AdministratorKey, REPLACED};
 pub use crate::recovery::succession::{BackupKeys, Original, Purpose, Undecided};
 
 /// Checks that the name is free, or belongs to a restore that has not finished.
@@ -154,7 +154,7 @@ pub async fn restore(
     if let Some(left) = occupied.into_iter().nth(earlier.as_ref().map_or(0, deliveries_max)) {
         return Err(Unrestored::Occupied(left));
     }
-    let (administrator, fate) = administrator::of(&keys, backup.original.rotation())?;
+    let fate = AdministratorKey::of(&keys.administrator, backup.original.rotation());
     if earlier.is_some() {
         return Ok(fate);
     }
@@ -168,7 +168,7 @@ pub async fn restore(
     record.rotation = backup.original.rotation();
     if fate == AdministratorKey::Replaced {
         keys.administrator =
-            administrator::replace(&administrator, &mut system, &backup.genesis, &mut record)?;
+            rotated_key::replace(&keys.administrator, &mut system, &backup.genesis, &mut record)?;
     }
     create(&draft.files, backup, system, &record, &described, &keys).await?;
     let recovery = Some(Box::new(OpenRecovery { request, rescue: None }));
@@ -220,7 +220,7 @@ async fn create(
     keys: &Keys,
 ) -> Result<(), Unrestored> {
     service.create()?;
-    files::write_atomically(&service.path().join("admin.key"), &keys.administrator, Secrecy::Secret)?;
+    files::write_atomically(&service.path().join("admin.key"), &*keys.administrator, Secrecy::Secret)?;
     service.keep_genesis(&backup.genesis)?;
     let programs = Programs::of(service);
     let builds = described.keep(&programs, &backup.genesis.application).await.map_err(Box::new)?;
@@ -276,13 +276,13 @@ fn create_replicas(
 #[derive(Debug, thiserror::Error)]
 pub enum Unrestored {
     #[error(
-        "there is a service `{name}` here already: restore under another name with `--name`, or erase it with `smrcloud down \
-         {name} --erase`"
+        "there is a service `{name}` here already: restore under another name with `--name`. To replace it, check such a \
+         copy first, and then erase the service"
     )]
     Taken { name: ServiceName },
     #[error(
         "the service of this backup runs here as `{name}`. Two services under one key would give clients different answers: \
-         take it down for good with `smrcloud down {name}`, or restore under a new key with `--new-key`"
+         stop it with `smrcloud down {name}` and never start it again, or restore under a new key with `--new-key`"
     )]
     Runs { name: ServiceName },
     #[error(
@@ -298,10 +298,8 @@ pub enum Unrestored {
     Occupied(Left),
     #[error("the backup has no keys")]
     NoKeys,
-    #[error(
-        "the administrator's key in the backup is damaged, or not that of its state; restore with `--new-key`"
-    )]
-    OtherAdministrator,
+    #[error(transparent)]
+    Rotated(#[from] NotReplaced),
     #[error("the backup has usable keys of {created} replicas, but {needed} are needed{}", after(last.as_ref()))]
     TooFewKeys { created: usize, needed: usize, last: Option<RestoreError> },
     #[error("cannot restore replica {replica}: {why}")]

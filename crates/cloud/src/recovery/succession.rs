@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A backup may admit a client or an API key that was revoked since. So both kinds get the newest lists among
-//! the backup, the records on this machine, and its notes about erased services. A take-over also replaces an
-//! administrator's key that has been rotated since.
+//! the backup, the records on this machine, and its notes about stopped and erased services. A take-over
+//! also replaces an administrator's key that has been rotated since.
 
 use smr_os::files::FileError;
 use smr_plan::{Blueprint, Clients, ServiceName};
@@ -53,6 +53,19 @@ impl Original {
     /// For a caller that has the current record.
     pub fn current(record: &Record, now: Timestamp) -> Original {
         Original { is_current: true, ..Original::backed_up(record, now) }
+    }
+
+    /// For a record in a copy of the service's directory. `None` unless this machine has seen later lists.
+    pub(crate) fn of_copy(home: &Home, record: &Record) -> Option<Original> {
+        let (copy, noted) =
+            (Sighting::of(record, Timestamp(0), Presence::Unknown), Sighting::noted(home, record.service?)?);
+        copy.precedes(&noted).then(|| Original::among(copy, vec![noted], home.tenancy()))
+    }
+
+    /// Gives such a copy, and the `blueprint` with which it continues `now`, the newest lists.
+    pub(crate) fn update(&self, copy: &mut Record, blueprint: &mut Blueprint, now: Timestamp) {
+        self.adapt(Purpose::TakeOver, blueprint);
+        (copy.users, copy.rotation) = (self.users(Purpose::TakeOver, blueprint, now), self.rotation);
     }
 
     /// Knows only the backup.

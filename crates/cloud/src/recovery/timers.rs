@@ -17,6 +17,7 @@ use crate::reconciler::numbered::Sender;
 pub use crate::reconciler::timers::TimerOrderError;
 use crate::reconciler::timers::{complete, order, submit};
 use crate::state::record::Record;
+pub use crate::state::recovery::HELD_REASON;
 use crate::state::service::ServiceDir;
 
 pub const LIMIT: usize = 20;

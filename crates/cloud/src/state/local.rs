@@ -58,7 +58,7 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
     }
     let here = &record.blueprint;
     if (asked.clients.is_some() && asked.clients != here.clients) || asked.web != here.web {
-        record.users.access_as_of = None;
+        record.users.note_other_access();
     }
     if asked.clients.is_some() {
         record.blueprint.clients.clone_from(&asked.clients);

@@ -28,6 +28,10 @@ use super::service::{Home, ServiceDir, ServiceError, entries};
 use super::statement::{End, Statement};
 use crate::provider::Away;
 
+/// Why the timers of a restored service are parked. It is stored with each one, so it is short, and never
+/// changes.
+pub const HELD_REASON: &str = "restored; waits for `smrcloud resume`";
+
 const UNFINISHED_FILE: &str = "unfinished";
 pub(crate) const SUCCESSION_FILE: &str = "succession.json";
 

@@ -1,6 +1,6 @@
 //! The clients and users that services had when this machine last saw them. A restore needs them also for a
-//! service that was erased, so `HOME/erased/ID.json` outlasts it. That file has no secret and no name of a
-//! user.
+//! service that was erased, and a rescue for one whose directory was replaced by a copy. So each `down`
+//! leaves a note in `HOME/seen/ID.json`. That file has no secret and no name of a user.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,8 +16,8 @@ use super::record_store::RecordStore;
 use super::service::{Home, ServiceDir, entries};
 use super::users::Users;
 
-/// Most erased services that are remembered. The earliest one is forgotten first.
-const ERASED_MAX: usize = 1000;
+/// Most services that have a note. The earliest one is forgotten first.
+const NOTES_MAX: usize = 1000;
 
 const FILE_BYTES_MAX: usize = 4 << 20;
 
@@ -68,7 +68,7 @@ impl Sighting {
         Sighting { rotation: record.rotation.or_else(unnoted), ..Sighting::of(record, at, presence) }
     }
 
-    /// Of the services in `home`, and of those that were erased there. A file that cannot be read is left
+    /// Of the services in `home`, and of those that have a note there. A file that cannot be read is left
     /// out, and so is an unfinished restore under the name `restored`.
     pub(crate) fn all(home: &Home, restored: &ServiceName) -> Vec<Sighting> {
         let recorded = home.services().unwrap_or_default().into_iter().filter_map(|name| {
@@ -77,9 +77,17 @@ impl Sighting {
             let at = modified(&service.path().join("service.json"));
             Some(Sighting::in_dir(&service, &record, at, Presence::Recorded))
         });
-        let erased = entries(&dir(home.path())).unwrap_or_default();
-        let erased = erased.iter().filter_map(|path| files::read_json(path, FILE_BYTES_MAX).ok()?);
-        erased.chain(recorded).collect()
+        let notes = entries(&dir(home.path())).unwrap_or_default();
+        notes.iter().filter_map(|path| read(path)).chain(recorded).collect()
+    }
+
+    pub(crate) fn noted(home: &Home, service: ServiceId) -> Option<Sighting> {
+        read(&file(home.path(), service))
+    }
+
+    /// Whether the `other` sighting of this service has later lists, whenever each was seen.
+    pub(crate) fn precedes(&self, other: &Sighting) -> bool {
+        (self.users.took_over, self.users.changed) < (other.users.took_over, other.users.changed)
     }
 
     /// The last time at which `clients` and `web` were known to be current.
@@ -87,26 +95,24 @@ impl Sighting {
         self.users.access_as_of.unwrap_or(self.at)
     }
 
-    /// Stores the sighting of a service that is removed from `home`.
+    /// Stores the sighting of a service that is stopped or erased.
     pub(crate) fn keep(self, home: &Path) -> Result<(), FileError> {
         let Some(service) = self.service else { return Ok(()) };
-        let noted = files::read_json(&file(home, service), FILE_BYTES_MAX).ok().flatten();
-        let mut note = noted.into_iter().fold(self, Sighting::over);
+        let mut note = read(&file(home, service)).into_iter().fold(self, Sighting::over);
         note.users.revoked.values_mut().for_each(|revocation| revocation.subject = None);
         files::private_dir(&dir(home))?;
         let json = serde_json::to_vec(&note).expect("plain data");
         files::write_atomically(&file(home, service), &json, Secrecy::Secret)?;
         let mut all = entries(&dir(home))?;
         all.sort_by_cached_key(|path| modified(path));
-        let mut forgotten = all.iter().rev().skip(ERASED_MAX);
+        let mut forgotten = all.iter().rev().skip(NOTES_MAX);
         forgotten.try_for_each(|path| fs::remove_file(path).map_err(|error| FileError::io(path, error)))
     }
 
-    /// A service and its successor under the same key share a note. The successor knows more, whichever is
-    /// erased last.
+    /// A service shares its note with its copies, and with its successors under the same key.
     fn over(self, noted: Sighting) -> Sighting {
         let rotation = self.rotation.into_iter().chain(noted.rotation).max_by_key(|it| it.at);
-        Sighting { rotation, ..if self.users.took_over < noted.users.took_over { noted } else { self } }
+        Sighting { rotation, ..if self.precedes(&noted) { noted } else { self } }
     }
 
     /// Notes that an erased service exists again.
@@ -116,8 +122,12 @@ impl Sighting {
     }
 }
 
+fn read(path: &Path) -> Option<Sighting> {
+    files::read_json(path, FILE_BYTES_MAX).ok()?
+}
+
 fn dir(home: &Path) -> PathBuf {
-    home.join("erased")
+    home.join("seen")
 }
 
 fn file(home: &Path, service: ServiceId) -> PathBuf {

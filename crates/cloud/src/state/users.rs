@@ -23,7 +23,7 @@ const NEVER: Timestamp = Timestamp(253_402_300_799_000);
 pub struct Users {
     pub api_keys: BTreeMap<PublicKey, ApiKey>,
     pub revoked: BTreeMap<ClientId, Revocation>,
-    /// The time of the last change. It only grows.
+    /// The time of the last change. It only grows, also with each change of the clients or the administrator.
     pub(crate) changed: Timestamp,
     /// The service that these lists began at. It stays when the service continues under a new key.
     pub(crate) origin: Option<ServiceId>,
@@ -100,6 +100,11 @@ impl Users {
             }
         }
         self.check().map(|()| self)
+    }
+
+    /// Follows a change of the clients or of `[web]`.
+    pub(crate) fn note_other_access(&mut self) {
+        (self.changed, self.access_as_of) = (self.changed.plus_ms(1), None);
     }
 
     pub(crate) fn check(&self) -> Result<(), UsersFull> {

@@ -61,7 +61,8 @@ impl Record {
 
     /// Follows a change of the list of clients in the blueprint. The supervisor orders the rest.
     pub fn note_other_clients(&mut self) {
-        (self.unconfigured, self.users.access_as_of) = (self.replica_ids().collect(), None);
+        self.unconfigured = self.replica_ids().collect();
+        self.users.note_other_access();
     }
 
     /// Whether the service admits only its owner.

@@ -43,7 +43,8 @@ pub(crate) struct Import {
     /// Run this command for each row, in the order of the file.
     #[arg(long, value_name = "VERB")]
     via: Option<String>,
-    /// With --via: run all rows of a new file, also those that an earlier import has run.
+    /// With --via: run all rows of a new file, also those that an earlier import has run. Otherwise the file
+    /// is refused if it has one of the rows that the service remembers: up to 48 of each earlier file.
     #[arg(long, conflicts_with_all = ["table", "list", "cancel", "from_etcd", "from_snapshot"])]
     run_twice: bool,
     /// Show the imports that have begun and not ended.

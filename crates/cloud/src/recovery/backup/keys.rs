@@ -31,7 +31,7 @@ pub(crate) struct Encrypted {
 
 /// The decrypted keys of a service.
 pub(crate) struct Keys {
-    pub(crate) administrator: Zeroizing<Vec<u8>>,
+    pub(crate) administrator: Zeroizing<[u8; 32]>,
     /// Without those that a machine encrypted wrongly.
     pub(crate) replicas: BTreeMap<ReplicaId, Zeroizing<Vec<u8>>>,
 }
@@ -67,6 +67,7 @@ impl Encrypted {
         let replicas = self.replicas.iter();
         let replicas = replicas.filter_map(|(replica, key)| Some((*replica, own.open(key).ok()?)));
         let administrator = own.open(&self.administrator).map_err(KeyError::Decrypt)?;
+        let administrator = Zeroizing::new(administrator[..].try_into().map_err(|_| KeyError::NoSeed)?);
         Ok(Keys { administrator, replicas: replicas.collect() })
     }
 }
@@ -79,6 +80,8 @@ pub enum KeyError {
     Passphrase,
     #[error("cannot decrypt the keys: {0}")]
     Decrypt(Unsealable),
+    #[error("the administrator's key in the backup is damaged; restore with `--new-key`")]
+    NoSeed,
 }
 
 #[cfg(test)]
@@ -88,14 +91,14 @@ mod tests {
     #[test]
     fn a_wrong_passphrase_is_reported_as_such_and_a_key_that_a_machine_spoilt_is_left_out() {
         let key = OpeningKey::random();
-        let sealed = |secret| key.sealing().seal(secret).unwrap();
+        let sealed = |secret: &[u8]| key.sealing().seal(secret).unwrap();
         let encrypted = Encrypted {
             own: key.lock("right").unwrap(),
-            administrator: sealed(b"a"),
+            administrator: sealed(&[7; 32]),
             replicas: [(ReplicaId(0), sealed(b"0")), (ReplicaId(1), vec![1; 500])].into(),
         };
         let keys = encrypted.open("right").unwrap();
-        assert_eq!(*keys.administrator, b"a");
+        assert_eq!(*keys.administrator, [7; 32]);
         assert_eq!(keys.replicas, [(ReplicaId(0), Zeroizing::new(b"0".to_vec()))].into());
         assert!(matches!(encrypted.open("wrong"), Err(KeyError::Passphrase)));
     }

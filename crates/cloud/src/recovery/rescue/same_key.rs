@@ -15,12 +15,14 @@ use smr_node::{Identity, Public, administrator, clock, members};
 use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::Blueprint;
 use smr_replica::rescue::with_members;
+use smr_replica::restore::after_unused_slots;
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
 use smr_wire::ReplicaId;
 
 use super::fetching::Directories;
 use super::{RescueError, upgrade};
 use crate::recovery::placement;
+use crate::recovery::rotated_key::{self, AdministratorKey};
 use crate::state::blueprint::counts_on_tpms;
 use crate::state::builds::Builds;
 use crate::state::programs;
@@ -81,10 +83,15 @@ pub(super) fn create(
     let (mut system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
     let application = crate::recovery::after_loss(&blueprint.application, &application)
         .map_err(|error| unreadable(&error))?;
-    let current = system.configurations.current();
     new.create()?;
-    old.settle_administrator(&current.administrator)?;
-    let administrator = old.administrator_seed()?;
+    old.settle_administrator(&system.configurations.current().administrator)?;
+    let (mut administrator, record) = (old.administrator_seed()?, &mut record.clone());
+    if AdministratorKey::of(&administrator, record.rotation) == AdministratorKey::Replaced {
+        administrator = rotated_key::replace(&administrator, &mut system, genesis, record)?;
+        // The order for the members needs the configuration that obeys the new key.
+        system = after_unused_slots(system, genesis, clock());
+    }
+    let current = system.configurations.current();
     files::write_atomically(&new.path().join("admin.key"), &*administrator, Secrecy::Secret)?;
     new.keep_genesis(genesis)?;
     link_programs(old, new)?;
@@ -108,7 +115,7 @@ pub(super) fn create(
         members.push(public.member());
         identities.insert(*replica, identity);
     }
-    let (signer, service) = old.signer(record)?;
+    let (signer, service) = (IdentityKey::from_seed(&administrator), genesis.service());
     let next_members = Membership { protocol: current.protocol, faults: current.faults, members };
     next_members.validate().map_err(|error| unreadable(&error))?;
     let before = current.membership().voters();

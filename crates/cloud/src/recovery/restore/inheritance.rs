@@ -7,8 +7,8 @@ use smr_replica::Version;
 use smr_replica::initial_state::InitialState;
 
 use super::Backup;
-use crate::recovery::held_timers::REASON;
 use crate::recovery::succession::{BackupKeys, Original, Purpose};
+use crate::state::recovery::HELD_REASON;
 use crate::state::service::Home;
 use crate::state::users::{Users, UsersFull};
 
@@ -66,7 +66,7 @@ impl Backup {
     pub fn held_state(&self) -> (InitialState, HeldTimers) {
         let (state, paused) = (self.initial_state(), Vec::from_iter(self.paused_verbs()));
         let is_held = |verb: &str| self.purpose == Purpose::Copy || paused.iter().any(|it| it == verb);
-        let parked = with_timers_parked(state.chunks(), REASON, &is_held);
+        let parked = with_timers_parked(state.chunks(), HELD_REASON, &is_held);
         let (chunks, count) = parked.expect("it was decoded when the backup was read");
         let is_builtin = matches!(self.record().blueprint.application, Application::Builtin(_));
         match count {

@@ -120,7 +120,7 @@ async fn extended_the_program_in_a_backup_from_elsewhere_is_fuzzed() {
     scene.run("ann", "restore clinic.backup");
     assert_eq!(scene.run("ann", "call clinic book 9:00 Ann"), "ok");
     scene.project.edit("clinic.py", "return \"taken\"", "return str(__import__('time').monotonic_ns())");
-    scene.project.run(back_up);
+    scene.project.run(&format!("rm clinic.backup; {back_up}"));
     let said = scene.refused("ann", "restore clinic.backup --name clock");
     assert!(said.contains("smrcloud try --script"), "{said}");
 }

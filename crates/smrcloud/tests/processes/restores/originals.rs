@@ -126,3 +126,23 @@ fn an_old_copy_of_the_directory_continues_only_above_the_slots_that_the_service_
         assert_eq!(kept(), "");
     }
 }
+
+#[test]
+#[ignore = "starts real replicas; .ci/run runs it"]
+fn the_rescue_of_an_old_copy_undoes_no_revocation() {
+    let bank = Bank(Project::new());
+    bank.0.run("for it in ann bob; do smrcloud key $it.key >$it.public; done");
+    let dir = "../home/services/bank";
+    bank.admit(&["ann", "bob"]);
+    bank.0.run("smrcloud call bank open confidential --key bob.key");
+    bank.0.run(&format!("smrcloud down bank; cp -r {dir} old; smrcloud up bank --detach"));
+    bank.admit(&["ann"]);
+    bank.0.run("smrcloud administrator rekey bank; smrcloud down bank");
+    // The second `down` sees the old lists last.
+    bank.0.run(&format!("mv {dir} later; cp -r old {dir}; smrcloud down bank"));
+    assert!(bank.0.run("smrcloud rescue bank --yes 2>&1").contains("rotated"));
+    bank.refuses_bob("bank");
+    assert_eq!(bank.balance("bank"), "0");
+    assert!(!bank.0.output(&format!("cmp old/admin.key {dir}/admin.key")).status.success());
+    bank.0.run("smrcloud status bank --check");
+}

@@ -170,7 +170,7 @@ fn extended_a_revoked_key_stays_revoked_through_rescues_and_restores() {
         drop(site);
         shop.0.run(&format!("smrcloud down {name}"));
     }
-    let lost = "smrcloud down shop --erase; rm -r ../home/erased";
+    let lost = "smrcloud down shop --erase; rm -r ../home/seen";
     assert!(shop.0.run(&format!("{lost}; {restore} --take-over 2>&1")).contains("accepted"));
     assert!(shop.site("shop").sell(&keys[0]).is_ok());
 }
