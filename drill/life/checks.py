@@ -60,6 +60,10 @@ def reports(service: Service, health: Health) -> Any:
     return status
 
 
+def last_slot(service: Service) -> int:
+    return max(int(replica["slot"]) for replica in reports(service, Health.HEALTHY)["replicas"])
+
+
 def _checkpoint_forms(service: Service, replicas: list[Any]) -> None:
     slot = max(replica["slot"] for replica in replicas)
 
@@ -90,14 +94,11 @@ def verified_audit(service: Service) -> tuple[Audit, dict[str, int]]:
 def _reads_take_no_slots(service: Service) -> None:
     """In the log, each read would take a slot, and its confirmation another. Timers and workers take some."""
 
-    def last_slot() -> int:
-        return max(int(replica["slot"]) for replica in reports(service, Health.HEALTHY)["replicas"])
-
     def problem() -> str | None:
-        before = last_slot()
+        before = last_slot(service)
         for _ in range(_COUNTED_READS):
             service.clients.read("tail")
-        slots = last_slot() - before
+        slots = last_slot(service) - before
         service.command.log(f"# {_COUNTED_READS} reads took {slots} slots")
         return None if slots < _COUNTED_READS else f"{_COUNTED_READS} reads take {slots} slots"
 

@@ -26,7 +26,10 @@ def main() -> int:
     def show(text: str) -> None:
         print(text, file=sys.stderr if options.json else sys.stdout, flush=True)
 
-    count = options.steps or len(options.only or steps.kinds())
+    kinds = steps.kinds(is_offered=options.at)
+    if local := set(options.only) - set(kinds):
+        parser.error(f"an offer has no step `{min(local)}`")
+    count = options.steps or len(options.only or kinds)
     seeds = range(options.seed, options.seed + options.seeds)
     show(report.HEADER)
     plans = (Plan(Path(program).resolve(), seed, count, options.only, options.at) for seed in seeds)

@@ -74,6 +74,12 @@ class Command:
         """Returns the JSON of a command that must succeed."""
         return _result(words, self.attempt(*words))
 
+    def require_refusal(self, advice: str, *words: str) -> None:
+        """Runs a command that must fail with this text in its error."""
+        code, output, errors = self.attempt(*words)
+        said = " ".join((output + errors).split())
+        require(code != 0 and advice in said, f"`smrcloud {' '.join(words)}` exited with {code}: {said}")
+
     def attempt(self, *words: str) -> Outcome:
         outcome = self._run_for(_TIMEOUT_S, words)
         require(outcome.code != -signal.SIGKILL, f"`smrcloud {' '.join(words)}` hangs: {outcome.errors}")

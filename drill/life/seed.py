@@ -32,7 +32,7 @@ class Plan:
 
     def kinds(self, model: Model) -> Iterator[str]:
         """Reads the model before each step. A step that another one needs does not count."""
-        dealt = itertools.cycle(self.only) if self.only else steps.deal(self.seed)
+        dealt = itertools.cycle(self.only) if self.only else steps.deal(self.seed, is_offered=self.is_offered)
         for kind in itertools.islice(dealt, self.count):
             while needed := steps.load(kind).needs(model):
                 yield needed

@@ -1,7 +1,10 @@
 """A running service with its clients and its model. Steps act on it."""
 
+import hashlib
 import json
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +27,8 @@ class Service:
     def __init__(self, command: Command, folder: Path, model: Model, seed: int) -> None:
         """Creates the service, and starts its clients."""
         self.command, self.model, self.folder = command, model, folder
+        # An offer has it elsewhere.
+        self.dir = folder / "home/services" / NAME
         # The details of the current step, for the report.
         self.notes: list[str] = []
         # If set, `administer` kills its next command after this share of the usual time.
@@ -50,6 +55,21 @@ class Service:
             self.command.start("gateway", NAME, "--listen", address, *flags)["listen"]
             for address, flags in zip(self._addresses, self._gateways, strict=True)
         ]
+
+    def administrator(self) -> str:
+        """A digest of the administrator's key."""
+        return hashlib.sha256((self.dir / "admin.key").read_bytes()).hexdigest()
+
+    @contextmanager
+    def following_the_administrator(self) -> Iterator[None]:
+        """Starts the gateways again if that key changes, since the key of the public one follows from it."""
+        before = self.administrator()
+        yield
+        require(self.administrator() not in self.model.retired_keys, "the administrator has a rotated key")
+        if self.administrator() != before:
+            self.note("with another key of the administrator")
+            self.command.stop_started()
+            self.start_gateways()
 
     def note(self, text: str) -> None:
         self.notes.append(text)

@@ -32,6 +32,8 @@ class Model:
     ward: Ward = field(default_factory=Ward)
     # The verbs of the commands that made a mistake on purpose.
     culprits: list[str] = field(default_factory=list)
+    # The digests of the administrator's keys that were rotated.
+    retired_keys: set[str] = field(default_factory=set)
     # The number of releases at the agreed time of each audit of this history.
     audited: dict[int, int] = field(default_factory=dict)
 

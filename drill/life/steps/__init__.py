@@ -3,6 +3,7 @@
 - `run(service, random)` performs the operation, and updates the model.
 - `needs(model)` is optional. It names a step that must come first, or returns None.
 - `ADMINISTERS = True` lets `interrupt` kill the command that the step gives to `Service.administer`.
+- `IS_LOCAL = True` leaves the step out at an offer.
 """
 
 import importlib
@@ -10,6 +11,7 @@ import itertools
 import pkgutil
 from collections.abc import Callable, Iterator
 from random import Random
+from types import ModuleType
 from typing import NamedTuple
 
 from ..model.service import Model
@@ -22,16 +24,22 @@ class Step(NamedTuple):
     administers: bool
 
 
-def kinds() -> list[str]:
-    return sorted(module.name for module in pkgutil.iter_modules(__path__))
+def kinds(*, is_offered: bool = False) -> list[str]:
+    names = sorted(module.name for module in pkgutil.iter_modules(__path__))
+    return [name for name in names if not (is_offered and getattr(_module(name), "IS_LOCAL", False))]
+
+
+def _module(kind: str) -> ModuleType:
+    return importlib.import_module(f"{__name__}.{kind}")
 
 
 def load(kind: str) -> Step:
-    module = importlib.import_module(f"{__name__}.{kind}")
+    module = _module(kind)
     return Step(module.run, getattr(module, "needs", lambda _: None), getattr(module, "ADMINISTERS", False))
 
 
-def deal(seed: int) -> Iterator[str]:
+def deal(seed: int, *, is_offered: bool = False) -> Iterator[str]:
     """Deals the kinds like shuffled cards, so that each comes once before any comes again."""
+    cards = kinds(is_offered=is_offered)
     for deck in itertools.count():
-        yield from Random(f"{seed}/deck {deck}").sample(kinds(), len(kinds()))
+        yield from Random(f"{seed}/deck {deck}").sample(cards, len(cards))

@@ -8,7 +8,8 @@ from . import kinds, load
 
 
 def run(service: Service, random: Random) -> None:
-    ready = [kind for kind in kinds() if load(kind).administers and not load(kind).needs(service.model)]
+    possible = kinds(is_offered=service.command.is_offered)
+    ready = [kind for kind in possible if load(kind).administers and not load(kind).needs(service.model)]
     kind = random.choice(ready)
     service.note(kind)
     service.kill_share = random.uniform(0.1, 0.9)

@@ -1,6 +1,7 @@
 """Erases the service, and restores any earlier backup.
 
-With its keys, the gateways keep running. An offer restores under a new key, so there they start again.
+With its keys, the gateways keep running, unless the administrator's key was rotated since. An offer restores
+under a new key, so there they start again.
 """
 
 from random import Random
@@ -32,7 +33,8 @@ def run(service: Service, random: Random) -> None:
             # After an erasure, an offer cannot know which API keys were revoked, so it restores none.
             service.clients.replace_teller(service.visitors.issue_keys())
     else:
-        _restore(service, backup)
+        with service.following_the_administrator():
+            _restore(service, backup)
     service.clients.repeat_lost_writes(before)
 
 

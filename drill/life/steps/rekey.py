@@ -1,0 +1,15 @@
+"""Rotates the administrator's key. No later restore may bring an earlier one back."""
+
+from random import Random
+
+from ..project import NAME
+from ..service import Service
+
+ADMINISTERS = True
+IS_LOCAL = True
+
+
+def run(service: Service, random: Random) -> None:
+    with service.following_the_administrator():
+        service.model.retired_keys.add(service.administrator())
+        service.administer("administrator", "rekey", NAME)
