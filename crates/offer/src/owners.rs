@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use smr_cloud::Record;
 use smr_crypto::PublicKey;
 use smr_plan::Clients;
+use smr_wire::Timestamp;
 
 /// `owners` is the key by which a list accepts its owners, and `tokens` has the ids of the valid ones.
-pub(crate) fn follow_tokens(record: &mut Record, owners: PublicKey, tokens: &BTreeSet<u64>) {
+pub(crate) fn follow_tokens(record: &mut Record, owners: PublicKey, tokens: &BTreeSet<u64>, now: Timestamp) {
     let (bound, mut unlisted) = (&mut record.users.of_tokens, BTreeSet::new());
     // Any other list is stated in full.
     let keys = match &mut record.blueprint.clients {
@@ -19,7 +20,7 @@ pub(crate) fn follow_tokens(record: &mut Record, owners: PublicKey, tokens: &BTr
     let count = keys.len();
     keys.retain(|key| bound.get(key).is_none_or(|token| tokens.contains(token)));
     if keys.len() < count {
-        record.note_other_clients();
+        record.note_other_clients(now);
     }
 }
 
@@ -43,7 +44,7 @@ mod tests {
             record.blueprint.clients = listed(before);
             record.users.of_tokens = [(key(2), 2), (key(3), 3)].into();
             for _ in 0..2 {
-                follow_tokens(&mut record, key(0), &[2].into());
+                follow_tokens(&mut record, key(0), &[2].into(), Timestamp(0));
                 assert_eq!(record.blueprint.clients, listed(after));
             }
             assert!(!record.users.of_tokens.contains_key(&key(3)), "a description can list it again");

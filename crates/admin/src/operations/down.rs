@@ -101,7 +101,7 @@ pub fn words(removed: &Removed) -> String {
     let lag = removed.archive_lags.then(|| "\nThe archive may lack the last commands.".to_owned());
     let unrescued = removed.unrescued.iter().map(|dir| {
         let (dir, name) = (dir.display(), &removed.name);
-        format!("\n{dir} stays, with the keys and data from before an interrupted rescue. `smrcloud rescue {name}` continues from it.")
+        format!("\n{dir} stays, with the keys and data from before an interrupted rescue. `smrcloud rescue {name}` continues from it. Otherwise delete it yourself.")
     });
     let lost: String = left.chain(disks).chain(lag).chain(unrescued).collect();
     format!("{} is down: replicas ended: {ended}; {data}{lost}", removed.name)

@@ -165,7 +165,7 @@ pub async fn dry_run(
     let asked = settled(asked, &before)?;
     plan.others.extend(is_another(service, &asked, options).await.then_some("the program"));
     plan.others.extend(options.has_other_variables(&before).then_some("the variables"));
-    local::change(&mut record, &asked.with_group_of(&before.blueprint));
+    local::change(&mut record, &asked.with_group_of(&before.blueprint), smr_node::clock());
     if due(Some(&before), &asked)?.is_some() {
         let address = own_address::find(&before, &asked).await?;
         Wish::Group(Box::new(asked)).note(&mut record)?;

@@ -51,7 +51,6 @@ pub async fn rekey(
     let next = IdentityKey::from_seed(&*service.next_administrator()?).public();
     // First, so that a restore distrusts the old key also after an interruption.
     record.rotation = Some(Rotation::after(record.rotation, next, clock()));
-    record.users.changed = record.users.changed.plus_ms(1);
     service.keep(&record)?;
     let (mut planner, mut executor) =
         (Planner::new(Goal::Rekey), Administrator::new(service, options, provider));

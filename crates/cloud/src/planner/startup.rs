@@ -317,7 +317,7 @@ impl Round<'_> {
             let text = "the description has no [web], so public gateways no longer reach the service";
             self.report(Progress::Warning { text: text.to_owned() });
         }
-        local::change(&mut self.record, asked);
+        local::change(&mut self.record, asked, self.now.clock);
         if let Err(error) = policy::check(&self.record) {
             self.report(Progress::Warning { text: error.to_string() });
         }
@@ -360,7 +360,7 @@ impl Round<'_> {
         if std::mem::take(&mut up.holds_back_auto) {
             match up.shortfalls.unchanged {
                 Some(_) => up.shortfalls.pending.push(Pending::Scheduler),
-                None => local::change(&mut self.record, &up.asked),
+                None => local::change(&mut self.record, &up.asked, self.now.clock),
             }
         }
         self.refit_scheduler(up);

@@ -386,7 +386,7 @@ impl Examined {
         let findings = Findings { report, left };
         let Start { blueprint, options, recovery } = match successor {
             Some(mut successor) => {
-                if let Some(original) = Original::of_copy(home, &record) {
+                if let Some(original) = Original::of_copy(home, &service, &record) {
                     original.update(&mut record, &mut successor.blueprint, clock());
                     on_progress(Progress::Warning { text: UPDATED.to_owned() });
                 }

@@ -232,7 +232,7 @@ async fn create(
 
 /// Puts the clients of the record into the first state, so a revoked one is not served until an order
 /// arrives. The number makes the orders of all lost histories obsolete.
-fn give_rights(system: &mut SystemState, record: &Record, now: Timestamp) {
+pub(super) fn give_rights(system: &mut SystemState, record: &Record, now: Timestamp) {
     let clients = if system.version >= Version::V0_4_0 { record.rights() } else { record.blueprint.rights() };
     if system.version >= Version::V0_2_0 && clients.is_some() && clients != system.rights.clients {
         let order = u32::try_from(now.0 / 1000).unwrap_or(0).max(system.rights.order.saturating_add(1));

@@ -17,9 +17,9 @@ use smr_wire::Timestamp;
 
 use crate::provider::{AdministratorKeys, Tenancy};
 use crate::state::record::{Record, Rotation};
-use crate::state::service::Home;
+use crate::state::service::{Home, ServiceDir};
 use crate::state::sightings::{Presence, Sighting};
-use crate::state::users::Users;
+use crate::state::users::{self, Users};
 
 /// The newest facts about the service of a backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,14 +56,15 @@ impl Original {
     }
 
     /// For a record in a copy of the service's directory. `None` unless this machine has seen later lists.
-    pub(crate) fn of_copy(home: &Home, record: &Record) -> Option<Original> {
-        let (copy, noted) =
-            (Sighting::of(record, Timestamp(0), Presence::Unknown), Sighting::noted(home, record.service?)?);
-        copy.precedes(&noted).then(|| Original::among(copy, vec![noted], home.tenancy()))
+    pub(crate) fn of_copy(home: &Home, service: &ServiceDir, record: &Record) -> Option<Original> {
+        let noted = Sighting::noted(home, record.service?)?;
+        let copy = Sighting::in_dir(service, record, Timestamp(0), Presence::Unknown);
+        copy.lacks_changes_of(&noted).then(|| Original::among(copy, vec![noted], home.tenancy()))
     }
 
     /// Gives such a copy, and the `blueprint` with which it continues `now`, the newest lists.
     pub(crate) fn update(&self, copy: &mut Record, blueprint: &mut Blueprint, now: Timestamp) {
+        self.adapt(Purpose::TakeOver, &mut copy.blueprint);
         self.adapt(Purpose::TakeOver, blueprint);
         (copy.users, copy.rotation) = (self.users(Purpose::TakeOver, blueprint, now), self.rotation);
     }
@@ -94,14 +95,11 @@ impl Original {
         let is_current =
             is_gone || later.iter().any(|it| is_recorded(it) && it.users.changed >= backed_up.users.changed);
         let all = || std::iter::once(&backed_up).chain(&later);
-        // The lists of a replaced service may still be newer than the backup that has replaced it.
-        let as_of = |it: &Sighting| {
-            let later = all().map(|other| other.users.took_over).filter(|other| *other > it.users.took_over);
-            later.flatten().fold(it.access_as_of(), Timestamp::min)
-        };
-        let mut newest = all().max_by_key(|it| as_of(it)).unwrap_or(&backed_up).clone();
+        let newest = all().max_by_key(|it| (it.users.access_changed, it.access_as_of()));
+        let mut newest = newest.unwrap_or(&backed_up).clone();
         let users = &all().max_by_key(|it| it.users.changed).unwrap_or(&backed_up).users;
-        newest.users = Users { access_as_of: Some(as_of(&newest)), ..users.clone() };
+        let (access_changed, access_as_of) = (newest.users.access_changed, Some(newest.access_as_of()));
+        newest.users = Users { access_changed, access_as_of, ..users.clone() };
         for (id, revocation) in &mut newest.users.revoked {
             revocation.subject = all().find_map(|it| it.users.revoked.get(id)?.subject.clone());
         }
@@ -172,13 +170,12 @@ impl Original {
     /// The users of the service that is restored `now`, and has this `blueprint`.
     pub(crate) fn users(&self, purpose: Purpose, blueprint: &Blueprint, now: Timestamp) -> Users {
         let mut users = self.newest.users.clone();
-        users
-            .access_as_of
-            .take_if(|_| (&blueprint.clients, &blueprint.web) != (&self.newest.clients, &self.newest.web));
+        if (&blueprint.clients, &blueprint.web) != (&self.newest.clients, &self.newest.web) {
+            users.note_other_access(now);
+        }
         let is_successor = purpose == Purpose::TakeOver && !self.is_foreign;
-        // A clock that is behind must not make it seem older than its predecessors.
         let earlier = users.took_over.max(self.backed_up.users.took_over);
-        users.took_over = is_successor.then(|| earlier.map_or(now, |earlier| now.max(earlier.plus_ms(1))));
+        users.took_over = is_successor.then(|| users::after(earlier, now));
         users.origin = users.origin.or(self.backed_up.service).filter(|_| is_successor);
         if !is_successor {
             users.api_keys.clear();
@@ -282,24 +279,28 @@ mod tests {
     }
 
     #[test]
-    fn the_lists_of_a_replaced_service_are_no_newer_than_its_replacement() {
-        // It was replaced at 3, and erased at 9. The backup of its successor is from 5.
-        for (known_at_take_over, newest) in [(None, 5), (Some(Timestamp(2)), 9)] {
+    fn the_lists_of_a_replaced_service_count_by_their_last_change_and_not_by_its_erasure() {
+        // It was changed at 2, replaced at 3, and erased at 9. The backup of its successor is from 5.
+        for (changed, newest) in [(4, 5), (1, 9)] {
             let mut backed_up = seen("shop", [1, 1], 5, Unknown);
             (backed_up.users.took_over, backed_up.revision) = (Some(Timestamp(3)), Some(1));
-            backed_up.users.access_as_of = known_at_take_over;
-            let original = Original::among(backed_up, vec![seen("shop", [1, 1], 9, Erased)], Tenancy::Single);
+            let mut replaced = seen("shop", [1, 1], 9, Erased);
+            (backed_up.users.access_changed, replaced.users.access_changed) =
+                (Some(Timestamp(changed)), Some(Timestamp(2)));
+            let original = Original::among(backed_up, vec![replaced], Tenancy::Single);
             assert!(!original.is_gone && original.may_lack_revocations());
             assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[newest]));
         }
     }
 
     #[test]
-    fn a_successor_has_newer_lists_than_its_original_that_is_erased_later() {
-        let mut successor = seen("other", [1, 1], 7, Recorded);
-        successor.users.took_over = Some(Timestamp(6));
-        let original = original(&[successor, seen("shop", [1, 1], 9, Erased)]);
-        assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[7]));
+    fn an_original_or_an_old_copy_that_was_seen_last_does_not_hide_a_later_change() {
+        let mut changed = seen("shop", [1, 1], 7, Unknown);
+        changed.users.access_changed = Some(Timestamp(6));
+        for presence in [Erased, Recorded] {
+            let original = original(&[changed.clone(), seen("shop", [1, 1], 9, presence)]);
+            assert_eq!(restored(&original, TakeOver, &[5]).0.clients, listed(&[7]));
+        }
     }
 
     #[test]
@@ -370,7 +371,10 @@ mod tests {
         let (stated, users) = restored(&original, TakeOver, &[5, 7]);
         assert_eq!((stated.clients, stated.web, users.access_as_of), (listed(&[7]), None, None));
         let (foreign, users) = restored(&original.of_stranger(), TakeOver, &[5]);
-        assert_eq!((foreign.clients, users), (listed(&[]), Users::default()));
+        assert_eq!(
+            (foreign.clients, Users { access_changed: None, ..users }),
+            (listed(&[]), Users::default())
+        );
     }
 
     #[test]

@@ -9,6 +9,7 @@ use smr_pack::confinement::Limits;
 use smr_plan::description::CheckpointStrategy;
 use smr_plan::{Blueprint, Clients, Place};
 use smr_replica::settings::{LOCAL, of_kind};
+use smr_wire::Timestamp;
 
 use crate::provider::Handle;
 use crate::state::blueprint::is_away;
@@ -52,13 +53,13 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
 /// Takes the clients, settings, checkpoints, scheduler, backups and wishes that are `asked` for into the
 /// record, and the present addresses and limits of its places. A description without clients, settings or
 /// backups changes nothing in them, so an old one does not open a service or end its backups.
-pub(crate) fn change(record: &mut Record, asked: &Blueprint) {
+pub(crate) fn change(record: &mut Record, asked: &Blueprint, now: Timestamp) {
     if is_other(&record.blueprint, asked) {
         record.unconfigured = record.replica_ids().collect();
     }
     let here = &record.blueprint;
     if (asked.clients.is_some() && asked.clients != here.clients) || asked.web != here.web {
-        record.users.note_other_access();
+        record.users.note_other_access(now);
     }
     if asked.clients.is_some() {
         record.blueprint.clients.clone_from(&asked.clients);
@@ -207,11 +208,11 @@ mod tests {
         record.replicas.push(ReplicaRecord::new(this()));
         let silent = asked(None);
         assert!(!is_news(&record, &silent));
-        change(&mut record, &silent);
+        change(&mut record, &silent, Timestamp(0));
         assert_eq!(record.blueprint.rights(), listed(1).rights());
         let all = asked(Some(Clients::All));
         assert!(is_news(&record, &all));
-        change(&mut record, &all);
+        change(&mut record, &all, Timestamp(0));
         assert_eq!((record.blueprint.rights(), record.unconfigured.len()), (None, 1));
     }
 
@@ -224,7 +225,7 @@ mod tests {
         let mut named = silent.clone();
         (named.scheduler, named.is_scheduler_planned) = (Scheduler::named("sat"), false);
         for (asked, preset) in [(&silent, "auto"), (&named, "sat"), (&silent, "mat")] {
-            change(&mut record, asked);
+            change(&mut record, asked, Timestamp(0));
             assert_eq!(record.blueprint.scheduler.preset, preset);
         }
     }
@@ -239,7 +240,7 @@ mod tests {
         {
             assert_eq!(is_news(&record, asked), changes);
             assert_eq!(news(&record.blueprint, asked) == ["the backups"], changes);
-            change(&mut record, asked);
+            change(&mut record, asked, Timestamp(0));
             assert_eq!(record.blueprint.backup_schedule().is_some(), has);
         }
     }
@@ -269,7 +270,7 @@ mod tests {
             let (asked, mut record) = (placed(container, process), before.clone());
             assert!(is_news(&record, &asked));
             assert_eq!(news(&record.blueprint, &asked), [format!("the {what} of places")]);
-            change(&mut record, &asked);
+            change(&mut record, &asked, Timestamp(0));
             assert_eq!(record.blueprint.places, asked.places);
             let away = record.replicas[0].handle.agent().unwrap();
             assert_eq!(!away.place.has_limits_of(&asked.places[0]), is_outdated);
@@ -281,11 +282,11 @@ mod tests {
     fn a_change_that_did_not_reach_all_replicas_is_due_and_can_be_taken_back() {
         let mut record = Record::new(listed(1));
         record.replicas.push(ReplicaRecord::new(this()));
-        change(&mut record, &listed(2));
+        change(&mut record, &listed(2), Timestamp(0));
         for description in [listed(1), listed(2), asked(None)] {
             assert!(is_news(&record, &description));
         }
-        change(&mut record, &listed(1));
+        change(&mut record, &listed(1), Timestamp(0));
         assert_eq!(record.blueprint.rights(), listed(1).rights());
         assert_eq!(record.unconfigured, [ReplicaId(0)].into());
     }

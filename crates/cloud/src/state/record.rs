@@ -18,7 +18,7 @@ use crate::state::handover::Handover;
 use crate::state::recovery::OpenRecovery;
 use crate::state::refusal::Refusal;
 use crate::state::revision::Revision;
-use crate::state::users::Users;
+use crate::state::users::{self, Users};
 
 pub(crate) const RECORD_VERSION: u32 = 1;
 
@@ -129,7 +129,7 @@ pub(crate) struct Rotation {
 
 impl Rotation {
     pub(crate) fn after(previous: Option<Rotation>, key: PublicKey, now: Timestamp) -> Rotation {
-        Rotation { at: previous.map_or(now, |previous| now.max(previous.at.plus_ms(1))), key }
+        Rotation { at: users::after(previous.map(|it| it.at), now), key }
     }
 }
 

@@ -85,9 +85,11 @@ impl Sighting {
         read(&file(home.path(), service))
     }
 
-    /// Whether the `other` sighting of this service has later lists, whenever each was seen.
-    pub(crate) fn precedes(&self, other: &Sighting) -> bool {
-        (self.users.took_over, self.users.changed) < (other.users.took_over, other.users.changed)
+    /// Whether the `other` sighting of this service has a later change, whenever each was seen.
+    pub(crate) fn lacks_changes_of(&self, other: &Sighting) -> bool {
+        let times =
+            |it: &Sighting| [Some(it.users.changed), it.users.access_changed, it.rotation.map(|it| it.at)];
+        times(self).into_iter().zip(times(other)).any(|(own, other)| own < other)
     }
 
     /// The last time at which `clients` and `web` were known to be current.
@@ -109,10 +111,24 @@ impl Sighting {
         forgotten.try_for_each(|path| fs::remove_file(path).map_err(|error| FileError::io(path, error)))
     }
 
-    /// A service shares its note with its copies, and with its successors under the same key.
-    fn over(self, noted: Sighting) -> Sighting {
-        let rotation = self.rotation.into_iter().chain(noted.rotation).max_by_key(|it| it.at);
-        Sighting { rotation, ..if self.precedes(&noted) { noted } else { self } }
+    /// A service shares its note with its copies, and with its successors under the same key. So each list is
+    /// that of the last change, whichever of them stops last.
+    fn over(mut self, noted: Sighting) -> Sighting {
+        let Sighting { clients, web, users, rotation, presence, .. } = noted;
+        self.rotation = rotation.into_iter().chain(self.rotation).max_by_key(|it| it.at);
+        if presence == Presence::Unknown && self.users.took_over < users.took_over {
+            self.presence = presence;
+        }
+        let own = &mut self.users;
+        own.took_over = own.took_over.max(users.took_over);
+        if own.access_changed < users.access_changed {
+            (self.clients, self.web, own.access_changed) = (clients, web, users.access_changed);
+        }
+        if own.changed < users.changed {
+            (own.api_keys, own.revoked, own.changed) = (users.api_keys, users.revoked, users.changed);
+            own.of_tokens = users.of_tokens;
+        }
+        self
     }
 
     /// Notes that an erased service exists again.
@@ -154,7 +170,8 @@ mod tests {
         let record = Record { service: Some(ServiceId(Digest([1; 32]))), ..Record::new(blueprint("kv", 1)) };
         let original = Sighting::of(&record, Timestamp(9), Presence::Erased);
         let mut successor = Sighting { clients: Some(Clients::Listed([].into())), ..original.clone() };
-        successor.users.took_over = Some(Timestamp(2));
+        (successor.users.took_over, successor.users.access_changed) =
+            (Some(Timestamp(2)), Some(Timestamp(4)));
         successor.rotation = Some(Rotation { at: Timestamp(3), key: PublicKey([3; 32]) });
         for erased in [[&original, &successor], [&successor, &original]] {
             let dir = tempfile::tempdir().unwrap();
@@ -162,5 +179,11 @@ mod tests {
             erased.into_iter().for_each(|it| it.clone().keep(home.path()).unwrap());
             assert_eq!(Sighting::all(&home, &original.name), std::slice::from_ref(&successor));
         }
+        // The successor was given up, and the original has changed its clients since.
+        let mut continued = Sighting { presence: Presence::Unknown, ..original };
+        continued.users.access_changed = Some(Timestamp(5));
+        let note = continued.clone().over(successor);
+        assert_eq!((&note.clients, note.presence), (&continued.clients, Presence::Unknown));
+        assert!(note.rotation.is_some() && note.users.took_over.is_some());
     }
 }

@@ -23,13 +23,16 @@ const NEVER: Timestamp = Timestamp(253_402_300_799_000);
 pub struct Users {
     pub api_keys: BTreeMap<PublicKey, ApiKey>,
     pub revoked: BTreeMap<ClientId, Revocation>,
-    /// The time of the last change. It only grows, also with each change of the clients or the administrator.
+    /// The time of the last change. It only grows.
     pub(crate) changed: Timestamp,
     /// The service that these lists began at. It stays when the service continues under a new key.
     pub(crate) origin: Option<ServiceId>,
     /// When a restore has made this service to take the place of `origin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) took_over: Option<Timestamp>,
+    /// The time of the last change of the clients or of `[web]`. It only grows. Earlier releases note none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) access_changed: Option<Timestamp>,
     /// Set while the clients and `[web]` are those that a restore has found: the last time at which they were
     /// known to be current. A later backup may have newer ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,7 +87,7 @@ impl Users {
     /// Also forgets the revocations whose tokens have all expired.
     pub(crate) fn after(mut self, change: UserChange, now: Timestamp) -> Result<Users, UsersFull> {
         self.revoked.retain(|_, it| it.holds_at(now));
-        self.changed = now.max(self.changed.plus_ms(1));
+        self.changed = after(Some(self.changed), now);
         match change {
             UserChange::Issue(key, named) => drop(self.api_keys.insert(key, named)),
             UserChange::RevokeKeys(keys) => self.api_keys.retain(|key, _| !keys.contains(key)),
@@ -103,8 +106,8 @@ impl Users {
     }
 
     /// Follows a change of the clients or of `[web]`.
-    pub(crate) fn note_other_access(&mut self) {
-        (self.changed, self.access_as_of) = (self.changed.plus_ms(1), None);
+    pub(crate) fn note_other_access(&mut self, now: Timestamp) {
+        (self.access_changed, self.access_as_of) = (Some(after(self.access_changed, now)), None);
     }
 
     pub(crate) fn check(&self) -> Result<(), UsersFull> {
@@ -117,6 +120,11 @@ impl Users {
     pub(crate) fn is_unused(&self) -> bool {
         *self == Users::default()
     }
+}
+
+/// The time of a change that follows the `previous` one, even if the clock is behind.
+pub(crate) fn after(previous: Option<Timestamp>, now: Timestamp) -> Timestamp {
+    previous.map_or(now, |previous| now.max(previous.plus_ms(1)))
 }
 
 impl Revocation {

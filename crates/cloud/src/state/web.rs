@@ -14,7 +14,7 @@ use smr_plan::Clients;
 use smr_replica::Right;
 use smr_replica::web::Policy;
 use smr_text::problem::SECRET_KEY_PREFIX;
-use smr_wire::Descriptor;
+use smr_wire::{Descriptor, Timestamp};
 use zeroize::Zeroizing;
 
 use super::record::Record;
@@ -60,9 +60,9 @@ impl Record {
     }
 
     /// Follows a change of the list of clients in the blueprint. The supervisor orders the rest.
-    pub fn note_other_clients(&mut self) {
+    pub fn note_other_clients(&mut self, now: Timestamp) {
         self.unconfigured = self.replica_ids().collect();
-        self.users.note_other_access();
+        self.users.note_other_access(now);
     }
 
     /// Whether the service admits only its owner.
@@ -197,7 +197,7 @@ mod tests {
             assert_eq!(record.unconfigured.pop_first().is_some(), is_new);
         }
         assert!(is_news(&record, &closed));
-        change(&mut record, &closed);
+        change(&mut record, &closed, Timestamp(0));
         assert_eq!((record.rights(), record.policy(), record.unconfigured.len()), (Some([].into()), None, 1));
     }
 
@@ -209,7 +209,7 @@ mod tests {
         for administrator in [1, 2].map(|seed| IdentityKey::from_seed(&[seed; 32])) {
             record.note_relay(Some(&administrator));
             record.note_relay(None);
-            change(&mut record, &blueprint("kv", 1));
+            change(&mut record, &blueprint("kv", 1), Timestamp(0));
             let owner = IdentityKey::from_seed(&owner_seed(&administrator)).public();
             assert_eq!(record.rights(), Some([(owner, Right::All)].into()));
         }

@@ -39,7 +39,12 @@ impl Controller {
             let (server, customer) = (&self.server, &self.service.customer);
             let list = ListTokens { caller: Caller::Server(customer.clone()), customer: customer.clone() };
             let tokens = server.ledger.call(list).await?.into_iter().map(|token| token.id).collect();
-            owners::follow_tokens(&mut record, server.key.owner_client(customer).public(), &tokens);
+            owners::follow_tokens(
+                &mut record,
+                server.key.owner_client(customer).public(),
+                &tokens,
+                smr_node::clock(),
+            );
         }
         // While a repair has the lock, this waits for the next round.
         if record != before

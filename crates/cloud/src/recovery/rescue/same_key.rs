@@ -22,6 +22,7 @@ use smr_wire::ReplicaId;
 use super::fetching::Directories;
 use super::{RescueError, upgrade};
 use crate::recovery::placement;
+use crate::recovery::restore::give_rights;
 use crate::recovery::rotated_key::{self, AdministratorKey};
 use crate::state::blueprint::counts_on_tpms;
 use crate::state::builds::Builds;
@@ -125,6 +126,8 @@ pub(super) fn create(
     if let Some(builds) = upgraded {
         upgrade::apply(&mut system, builds, blueprint, genesis, &signer);
     }
+    next.note_relay(Some(&signer));
+    give_rights(&mut system, &next, clock());
     let system = with_members(system, order, genesis, clock());
     let restored = Restored::certify(genesis, system, &application, &identities);
     for (&replica, identity) in &identities {
