@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::state::record::{Record, Rotation};
 
-/// The warning after a [`replace`].
+/// The warning for [`AdministratorKey::Replaced`].
 pub const REPLACED: &str = "the administrator's key was rotated after this state was stored, so the service has \
     a new one. Replace the copies of admin.key and owner.key, and the grants of zones";
 
