@@ -48,7 +48,7 @@ spec:
                     Without it, the service keeps its image, and a new one gets that of the operator.
                   type: string
                 application:
-                  description: Either `builtin`, or `command` with `files`, `env`, `transport`, `deterministic`, `strict`, `confirm` and `fuzz`.
+                  description: Either `builtin`, or `command` with `files`, `env`, `transport` and `fuzz`.
                   type: object
                   x-kubernetes-validations:
                     - rule: has(self.builtin) != has(self.command)
@@ -60,11 +60,12 @@ spec:
                     files: {"description":"Further files and folders that the command needs.","items":{"type":"string"},"type":"array"}
                     env: {"additionalProperties":{"type":"string"},"description":"Environment variables of the command.","type":"object"}
                     transport: {"description":"How the command reaches its replica. Default: \"unix\".","enum":["unix","tcp"],"type":"string"}
-                    deterministic: {"description":"Whether the replicas agree on the clock, the random numbers and the ids of Python and JavaScript.","type":"boolean"}
-                    strict: {"description":"Whether a write or a call is refused if a part of it would be lost.","type":"boolean"}
-                    confirm: {"description":"Whether replicas answer only with results that they have confirmed. Default: true.","type":"boolean"}
                     fuzz: {"description":"Whether a mistake that fuzzing finds in a new program gives a warning or refuses the program. Default: \"warn\".","enum":["warn","required","off"],"type":"string"}
                     # cargo xtask reference, application: end
+                    # Kubernetes would drop an unknown field in silence, and the operator could not name the step.
+                    deterministic: {"description":"Removed. Only true is accepted.","type":"boolean"}
+                    strict: {"description":"Removed. Only true is accepted.","type":"boolean"}
+                    confirm: {"description":"Removed. Only true is accepted.","type":"boolean"}
                 wish:
                   description: What the service must survive and deliver, as in a description, but without `lose_at_most` and TPMs.
                   type: object

@@ -14,7 +14,7 @@ PASSPHRASE = "passphrase"
 ARCHIVE = f'[backups]\nto = "archive"\npassphrase_file = "{PASSPHRASE}"\n'
 
 # Each release copies the whole environment, so it has only the modules that the application imports.
-_MODULES = ("smrcloud", "greenlet", "grpc", "google", "typing_extensions")
+_MODULES = ("smrcloud", "greenlet", "google", "typing_extensions")
 _MODULES_FOR_TYPES = ("pydantic", "pydantic_core", "annotated_types", "typing_inspection")
 
 _CRASH, _BYZANTINE, _CORES = 'against = "crash"', 'against = "byzantine"', 'trusted_hardware = "software"'

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -18,17 +19,11 @@ import (
 // OK is the reply of a command that has no result.
 const OK = "ok"
 
-const (
-	protocolVersion = 1
-	// A host that would ignore that an application is atomic refuses this version.
-	atomicProtocolVersion = 2
-	// typedProtocolVersion has parameters, results, private commands, migrations and streams.
-	typedProtocolVersion = 3
-	// webProtocolVersion has commands and streams that allow visitors.
-	webProtocolVersion = 4
-	// indexProtocolVersion has indexes, and streams with a greatest age.
-	indexProtocolVersion = 5
-)
+const protocolVersion = 5
+
+// rules are those that this SDK follows. A host without one of them may replay a log whose commands
+// gave other results.
+var rules = []string{"deterministic", "strict", "keep-fields"}
 
 // Application is a set of commands and containers. Declare all of them before [Application.Run], in the same
 // order at each start.
@@ -114,6 +109,12 @@ func (a *Application) Run() {
 			"To run it as a service: smrcloud up DESCRIPTION.toml\n", strings.Join(os.Args, " "))
 		os.Exit(2)
 	}
+	named := strings.Split(os.Getenv("SMRCLOUD_RULES"), ",")
+	if slices.ContainsFunc(rules, func(rule string) bool { return !slices.Contains(named, rule) }) {
+		fmt.Fprintln(os.Stderr, "this SDK needs a release that is deterministic and strict, and this one is not: release the "+
+			"program with the current smrcloud, or install the SDK with which it was released")
+		os.Exit(1)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	if err := a.serve(ctx, address); err != nil && ctx.Err() == nil {
@@ -141,9 +142,6 @@ func (a *Application) serve(ctx context.Context, address string) error {
 	a.declaration.ReadsSamples = true
 	// Only a transaction can be refused whole where an unknown field would be lost.
 	a.declaration.KeepsFields = a.declaration.Atomic
-	if a.declaration.Atomic {
-		a.needVersion(atomicProtocolVersion)
-	}
 	served := stream.Application{Declaration: a.declaration, Execute: a.execute, Memory: a.memory}
 	return stream.Serve(ctx, address, served)
 }
@@ -191,10 +189,6 @@ func addTypedContainer[V any](a *Application, declared *pb.Container, codec code
 	a.declaration.Containers = append(a.declaration.Containers, declared)
 	a.samplers = append(a.samplers, newSampler(declared, codec))
 	return container{name: declared.Name, index: uint32(len(a.declaration.Containers) - 1)}
-}
-
-func (a *Application) needVersion(version uint32) {
-	a.declaration.Version = max(a.declaration.Version, version)
 }
 
 func (a *Application) requireNotStarted() {

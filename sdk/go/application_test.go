@@ -21,16 +21,16 @@ func TestAMistakeFailsOnlyItsCommand(t *testing.T) {
 	var app *Application
 	var table *Table[any]
 	for want, mistake := range map[string]func(*Context){
-		"no JSON form":             func(ctx *Context) { table.Put(ctx, "k", math.NaN()) },
-		"string that is not UTF-8": func(ctx *Context) { table.Put(ctx, "k", []string{"\\\xff"}) },
-		`key "\xff"`:               func(ctx *Context) { table.Get(ctx, "\xff") },
-		`word "\xff"`:              func(ctx *Context) { ctx.Spawn("\xff") },
-		"delay -1s is negative":    func(ctx *Context) { ctx.After(-time.Second, "a") },
-		"limit -1":                 func(ctx *Context) { table.Scan(ctx, Limit(-1)) },
-		"at least 1":               func(ctx *Context) { ctx.RandomBelow(0) },
-		"panic: \ufffd":            func(*Context) { panic("\xff") },
-		"called runtime.Goexit":    func(*Context) { runtime.Goexit() },
-		"before Run":               func(*Context) { NewMutex(app, "late") },
+		"no JSON form":          func(ctx *Context) { table.Put(ctx, "k", math.NaN()) },
+		"is not UTF-8":          func(ctx *Context) { table.Put(ctx, "k", []any{"\\\xff"}) },
+		`key "\xff"`:            func(ctx *Context) { table.Get(ctx, "\xff") },
+		`word "\xff"`:           func(ctx *Context) { ctx.Spawn("\xff") },
+		"delay -1s is negative": func(ctx *Context) { ctx.After(-time.Second, "a") },
+		"limit -1":              func(ctx *Context) { table.Scan(ctx, Limit(-1)) },
+		"at least 1":            func(ctx *Context) { ctx.RandomBelow(0) },
+		"panic: \ufffd":         func(*Context) { panic("\xff") },
+		"called runtime.Goexit": func(*Context) { runtime.Goexit() },
+		"before Run":            func(*Context) { NewMutex(app, "late") },
 	} {
 		app = NewNonAtomic("test")
 		table = NewTable[any](app, "table")
@@ -173,10 +173,19 @@ func TestMain(m *testing.M) {
 
 func startProcess(t *testing.T, address string) (*exec.Cmd, *strings.Builder) {
 	process, output := exec.CommandContext(t.Context(), os.Args[0], asApplication), &strings.Builder{}
-	process.Env = append(os.Environ(), "SMRCLOUD_HOST="+address)
+	process.Env = append(os.Environ(), "SMRCLOUD_HOST="+address, "SMRCLOUD_RULES="+strings.Join(rules, ","))
 	process.Stdout, process.Stderr = output, output
 	if err := process.Start(); err != nil {
 		t.Fatal(err)
 	}
 	return process, output
+}
+
+func TestAHostWithoutAllRulesIsRefused(t *testing.T) {
+	process := exec.CommandContext(t.Context(), os.Args[0], asApplication)
+	process.Env = append(os.Environ(), "SMRCLOUD_HOST=unix:unused", "SMRCLOUD_RULES=deterministic,keep-fields")
+	output, err := process.CombinedOutput()
+	if err == nil || !strings.Contains(string(output), "release the program with the current smrcloud") {
+		t.Errorf("got %v and %s", err, output)
+	}
 }

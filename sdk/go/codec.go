@@ -32,12 +32,11 @@ type jsonCodec[V any] struct {
 	// floatBits is the result of [jsonvalue.NarrowestFloat] for V.
 	floatBits  int
 	isOfEvents bool
-	check      *writeCheck
 }
 
 func newJSONCodec[V any](container string) jsonCodec[V] {
 	floatBits := jsonvalue.NarrowestFloat(reflect.TypeFor[V]())
-	return jsonCodec[V]{container: container, floatBits: floatBits, check: newWriteCheck()}
+	return jsonCodec[V]{container: container, floatBits: floatBits}
 }
 
 func (c jsonCodec[V]) encode(value V) []byte {
@@ -50,7 +49,7 @@ func (c jsonCodec[V]) encode(value V) []byte {
 	if !c.allowsNull && string(stored) == "null" {
 		panic(fmt.Sprintf("smrcloud: the table %q cannot hold null; delete the key instead", c.container))
 	}
-	c.check.report(c.container, c.differences(&value, stored))
+	refuseChanges(c.container, c.differences(&value, stored))
 	if jsonvalue.HasReplacedBytes(&value, stored) {
 		panic(fmt.Sprintf("smrcloud: a value for %q has a string that is not UTF-8; use []byte", c.container))
 	}

@@ -28,9 +28,6 @@ func Handle[A, R any](app *Application, usage string, handler func(ctx *Context,
 	if err != nil {
 		panic(fmt.Sprintf("smrcloud: cannot declare the command %q: %v", usage, err))
 	}
-	if len(declared.Parameters) > 0 || declared.ResultSchema != "" {
-		app.needVersion(typedProtocolVersion)
-	}
 	app.declaration.Commands = append(app.declaration.Commands, declared)
 	app.handlers = append(app.handlers, func(ctx *Context, start *pb.Start) (*pb.Step, error) {
 		var args A
@@ -87,7 +84,6 @@ func (c *Command) FreesSpace() *Command {
 // Private keeps the command for timers and other commands. For clients, it does not exist.
 func (c *Command) Private() *Command {
 	c.editable().IsPrivate = true
-	c.app.needVersion(typedProtocolVersion)
 	return c
 }
 

@@ -101,7 +101,6 @@ func (c *celsius) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 }
 
 func TestSchemasFollowStreamingMethodsAndTheOptionEmbed(t *testing.T) {
-	t.Setenv("SMRCLOUD_RULES", "strict")
 	type reading struct {
 		Probe box[uuid.UUID] `json:",embed"`
 		Heat  celsius
@@ -140,25 +139,6 @@ func TestATypeThatCannotBeServedIsRefusedAtItsDeclaration(t *testing.T) {
 			}()
 			declare(NewNonAtomic("test"))
 		}()
-	}
-}
-
-func TestAnApplicationDeclaresTheLowestVersionThatItNeeds(t *testing.T) {
-	for i, c := range []struct {
-		want    uint32
-		declare func(*Application)
-	}{
-		{1, func(app *Application) { app.Command("a", nil); app.Declared("a").Describe("A.") }},
-		{1, func(app *Application) { Handle(app, "a", returning("text")) }},
-		{3, func(app *Application) { Handle(app, "a", returning(1)) }},
-		{3, func(app *Application) { Handle(app, "a", echo[seat]) }},
-		{3, func(app *Application) { app.Command("a B", nil); app.Declared("a").Private() }},
-		{3, func(app *Application) { app.Drop("a", "b") }},
-	} {
-		app := NewNonAtomic("test")
-		if c.declare(app); app.declaration.Version != c.want {
-			t.Errorf("case %d: got %d, want %d", i, app.declaration.Version, c.want)
-		}
 	}
 }
 

@@ -35,7 +35,6 @@ func (t *Table[V]) Index(name string, fields ...string) *Index[V] {
 		index.declared.Orders = append(index.declared.Orders, orderOf(field))
 	}
 	table.Indexes = append(table.Indexes, index.declared)
-	t.app.needVersion(indexProtocolVersion)
 	return index
 }
 

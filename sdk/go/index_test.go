@@ -78,7 +78,7 @@ func TestAWrongFieldOrValueOfAnIndexIsNamed(t *testing.T) {
 	}
 }
 
-func TestAnIndexAndAGreatestAgeEachNeedVersion5(t *testing.T) {
+func TestTheDeclarationHasTheSchemaOfRowsAndTheGreatestAgeOfEvents(t *testing.T) {
 	indexed, aging := New("test"), New("test")
 	NewTable[stay](indexed, "stays").Index("by", "Care")
 	NewStream[int](aging, "log", StreamOptions{}).MaxAge(time.Minute)

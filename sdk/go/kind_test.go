@@ -14,7 +14,7 @@ func TestAnApplicationIsAtomicUnlessItSaysOtherwiseOrHasAMemory(t *testing.T) {
 		withMemory(NewAtomic("refused")): true,
 	} {
 		serve(t, app)
-		if got := app.declaration; got.Atomic != want || (got.Version == atomicProtocolVersion) != want {
+		if got := app.declaration; got.Atomic != want || got.Version != protocolVersion {
 			t.Errorf("got %v, want atomic: %v", got, want)
 		}
 	}

@@ -78,9 +78,7 @@ func (c *Conversion[Old, New]) convert(ctx *Context, batch *pb.Batch) (*pb.Step,
 	}
 	converted := &pb.Converted{}
 	for _, entry := range batch.Entries {
-		if len(batch.RowSeed) > 0 {
-			ctx.random = randomStream{rowSeed: batch.RowSeed, key: entry.Key}
-		}
+		ctx.random = randomStream{rowSeed: batch.RowSeed, key: entry.Key}
 		value, err := convertEntry(ctx, entry)
 		if err != nil && !errors.Is(err, ErrDeleteEntry) {
 			return nil, err
@@ -115,7 +113,6 @@ func (d direction[From, To]) convertEntry(ctx *Context, entry *pb.Entry) ([]byte
 
 func (a *Application) addMigration(migration *pb.Migration, converter converter) {
 	a.requireNotStarted()
-	a.needVersion(typedProtocolVersion)
 	a.declaration.Migrations = append(a.declaration.Migrations, migration)
 	a.converters = append(a.converters, converter)
 }

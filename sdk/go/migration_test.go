@@ -1,7 +1,6 @@
 package smrcloud
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"testing"
@@ -30,9 +29,5 @@ func TestARowSeedMakesARowIndependentOfItsBatch(t *testing.T) {
 	ids := convert([]byte{1}, "row", "a", "b")
 	if got := convert([]byte{2}, "row", "c", "a", "b")[1:]; !slices.Equal(got, ids) || ids[0] == ids[1] {
 		t.Errorf("got %v and %v, want the same two different ids", ids, got)
-	}
-	seed := sha256.Sum256([]byte("rowa"))
-	if got := convert(seed[:], "", "a", "a"); got[0] != ids[0] || got[1] == ids[0] {
-		t.Errorf("got %v without a row seed, want %s and then another id", got, ids[0])
 	}
 }

@@ -26,7 +26,6 @@ func NewStream[V any](app *Application, name string, options StreamOptions) *Str
 	codec := newJSONCodec[V](name)
 	codec.allowsNull, codec.isOfEvents = true, true
 	container := addTypedContainer(app, declared, codec)
-	app.needVersion(typedProtocolVersion)
 	return &Stream[V]{app, container, codec}
 }
 
@@ -48,7 +47,6 @@ func (s *Stream[V]) Allow(visitors Visitors) *Stream[V] {
 func (s *Stream[V]) MaxAge(age time.Duration) *Stream[V] {
 	s.app.requireNotStarted()
 	s.app.declaration.Containers[s.container.index].Stream.AgeMsMax = new(milliseconds("age", age))
-	s.app.needVersion(indexProtocolVersion)
 	return s
 }
 

@@ -20,7 +20,7 @@ type Table[V any] struct {
 // NewTable declares a table whose values are stored as JSON, by [encoding/json]. A value must not be null,
 // which other languages cannot distinguish from a missing one. A nil slice or map is stored as an empty one.
 //
-// In a strict service, a write panics if its value would be read as another one, as with an unexported field.
+// A write panics if its value would be read as another one, as with an unexported field.
 func NewTable[V any](app *Application, name string) *Table[V] {
 	declared := &pb.Container{Name: name, Kind: pb.Container_TABLE, Json: true}
 	declared.RowSchema = jsonvalue.Standalone(reflect.TypeFor[V]())

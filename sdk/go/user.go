@@ -67,6 +67,5 @@ func (a *Application) declareAllow(place string, visitors Visitors) *pb.Allow {
 	for _, role := range visitors.roles {
 		requireText("role", role)
 	}
-	a.needVersion(webProtocolVersion)
 	return &pb.Allow{Kind: visitors.kind, Roles: visitors.roles}
 }

@@ -34,8 +34,7 @@ func refusalOf[V any](value V) (refusal string) {
 	return ""
 }
 
-func TestAStrictWriteNamesTheFieldThatWouldChange(t *testing.T) {
-	t.Setenv("SMRCLOUD_RULES", "keep-fields,strict")
+func TestAWriteNamesTheFieldThatWouldChange(t *testing.T) {
 	type shadowing struct {
 		account
 		Name string
@@ -61,8 +60,7 @@ func TestAStrictWriteNamesTheFieldThatWouldChange(t *testing.T) {
 	}
 }
 
-func TestAStrictWriteAcceptsOtherFormsOfTheSameValue(t *testing.T) {
-	t.Setenv("SMRCLOUD_RULES", "strict")
+func TestAWriteAcceptsOtherFormsOfTheSameValue(t *testing.T) {
 	type row struct {
 		account
 		Cache int   `json:"-"`
@@ -86,21 +84,6 @@ func TestAStrictWriteAcceptsOtherFormsOfTheSameValue(t *testing.T) {
 	}
 }
 
-func TestWithoutTheRuleAWriteSucceedsAndWarnsOnce(t *testing.T) {
-	t.Setenv("SMRCLOUD_RULES", "keep-fields")
-	var warnings strings.Builder
-	codec := newJSONCodec[account]("accounts")
-	codec.check.warnings = &warnings
-	for range 2 {
-		if stored := codec.encode(account{"a", 5}); string(stored) != `{"Name":"a"}` {
-			t.Errorf("stored %s", stored)
-		}
-	}
-	if strings.Count(warnings.String(), "`balance`") != 1 {
-		t.Errorf("warned: %s", &warnings)
-	}
-}
-
 type (
 	// level and label can only be written.
 	level int
@@ -119,8 +102,7 @@ func refusalOfEvent[V any](value V) (refusal string) {
 	return ""
 }
 
-func TestAStrictEventIsRefusedOnlyIfItsJSONLacksAPart(t *testing.T) {
-	t.Setenv("SMRCLOUD_RULES", "strict")
+func TestAnEventIsRefusedOnlyIfItsJSONLacksAPart(t *testing.T) {
 	type alarm struct {
 		Level level
 		Cause error

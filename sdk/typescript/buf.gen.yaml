@@ -10,5 +10,5 @@ plugins:
       - forceLong=bigint
       - outputJsonMethods=false
       - outputPartialMethods=false
-      - outputServices=grpc-js
+      - outputServices=none
       - useOptionals=messages

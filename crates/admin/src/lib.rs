@@ -10,8 +10,6 @@
 //! A [`Request`] is an operation whose arguments are plain data. Its line in [`operations::list`] gives it a
 //! route, a command, and `--at`. The machine that performs it also writes its [`Answer`], so the output is
 //! the same everywhere.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

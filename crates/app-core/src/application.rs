@@ -19,8 +19,6 @@ use smr_crypto::Digest;
 use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Timestamp};
 
-use crate::behaviour::Behaviour;
-pub use crate::behaviour::JsonNumbers;
 use crate::state::{Chunk, Cut, Further, State, Timer, TimerChanges, Transaction};
 use crate::timers::{ListFull, Timers, Unnamed};
 use crate::writes::note_timer;
@@ -97,12 +95,6 @@ pub trait Application: Send + Sync + 'static {
     fn only_reads(&self, command: &[u8]) -> bool {
         let _ = command;
         false
-    }
-
-    /// The same for a built-in application whose commands depend on the behaviour of the slot.
-    #[doc(hidden)]
-    fn only_reads_in(&self, _: &Context, command: &[u8]) -> bool {
-        self.only_reads(command)
     }
 
     /// Whether `command` frees space in the state, or at least takes none. While the state exceeds the
@@ -210,9 +202,6 @@ pub struct Context {
 
 /// The services of a host for the command to which it gave a context.
 pub(crate) trait Surroundings: Send + Sync {
-    /// That of the command's block.
-    fn behaviour(&self) -> Behaviour;
-
     /// Starts a child of `ctx` now, at `place`. With `parent`, it runs only if that command commits.
     fn spawn(&self, place: Place, ctx: &Context, command: Vec<u8>, parent: Option<Committed>) -> Asked<'_>;
 
@@ -233,8 +222,8 @@ pub(crate) type Asked<'a> = Pin<Box<dyn Future<Output = Result<(), Unavailable>>
 /// The reason why a further command was not started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unavailable {
-    /// [`crate::host::timers::TIMERS_MAX`] commands, or too many bytes of them, wait for their time already.
-    /// From release 0.3.0 on, this limits only commands above [`crate::state::TIMER_COMMAND_BYTES_MAX`].
+    /// The command exceeds [`crate::state::TIMER_COMMAND_BYTES_MAX`], and too many bytes of such commands
+    /// wait for their time already.
     #[error("too many commands wait for their time")]
     TooManyTimers,
     /// The chain of commands that each started the next one has its maximum length.
@@ -353,12 +342,11 @@ impl Context {
     /// The timer of a call of [`Context::after`].
     pub(crate) fn unnamed(&self, due: Timestamp, place: Place, command: Vec<u8>) -> Unnamed {
         let timer = self.new_timer("", due, command);
-        Unnamed { place, timer, may_be_paged: self.has_rules_of_0_3_0() }
+        Unnamed { place, timer }
     }
 
     fn new_timer(&self, name: &str, due: Timestamp, command: Vec<u8>) -> Timer {
-        let set = (self.behaviour() >= Behaviour::V0_4_0).then_some(self.now);
-        Timer { set, ..Timer::scheduled(name, due, self.caller, command) }
+        Timer { set: Some(self.now), ..Timer::scheduled(name, due, self.caller, command) }
     }
 
     fn host_timers(&self) -> Option<Arc<Timers>> {
@@ -380,27 +368,6 @@ impl Context {
         let mut place = self.place.clone();
         place.path.push(number);
         Ok(place)
-    }
-
-    /// For the host of applications in other languages.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn json_numbers(&self) -> JsonNumbers {
-        self.behaviour().json_numbers()
-    }
-
-    /// The behaviour of the command's block.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn behaviour(&self) -> Behaviour {
-        self.surroundings.as_ref().map_or(Behaviour::LATEST, |surroundings| surroundings.behaviour())
-    }
-
-    /// Whether the block of the command has the rules of release 0.3.0. Exact numbers are one of them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_rules_of_0_3_0(&self) -> bool {
-        self.behaviour() >= Behaviour::V0_3_0
     }
 
     /// The client that signed the command, or the id of a visitor from the web. Commands that it starts have
@@ -427,8 +394,6 @@ impl Context {
     /// The agreed time of the slot that decided the command. Unlike [`Context::now`], it stays the same when
     /// the command waits and begins again. So limits of waits count from it; see
     /// [`Entry::wait_until`](crate::state::Entry::wait_until).
-    ///
-    /// In a service that behaves by a version before 3, it is the time at which the command begins.
     #[must_use]
     pub fn decided(&self) -> Timestamp {
         self.decided

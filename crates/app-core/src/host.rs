@@ -5,34 +5,27 @@ mod activity;
 mod atomic;
 mod config;
 mod further;
-#[doc(hidden)]
 pub mod import;
 mod interface;
 mod kept;
 mod meter;
 mod migrations;
 mod pending;
-#[doc(hidden)]
 pub mod processes;
 mod queue;
-mod recent;
 pub mod release;
 mod report;
-mod rulings;
+mod rules;
 mod shared_list;
-#[doc(hidden)]
 pub mod snapshot_reads;
 mod streams;
-#[doc(hidden)]
 pub mod swap;
-#[doc(hidden)]
 pub mod tentative;
 pub mod timers;
 mod times;
 mod visitors;
 mod work;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,11 +35,9 @@ use smr_uds::{Scheduler, Sink, TaskEnd, WokenBy};
 use smr_wire::stream::{self, Answer, StreamError};
 use smr_wire::{Slot, Timestamp, delivery};
 
-pub use crate::application::JsonNumbers;
 use crate::application::{
     Application, Asked, Committed, Context, Place, RestoreError, Surroundings, declared,
 };
-use crate::behaviour::Behaviour;
 use crate::state::{Chunk, INDEXES_NEED_ATOMIC, STREAMS_NEED_ATOMIC, State, Stored, Taken};
 use crate::timers::{TimerSummary, Timers};
 use activity::{Activity, watched};
@@ -54,14 +45,14 @@ pub use activity::{CommandResult, Computing};
 use atomic::Atomic;
 pub use config::{BadHostConfig, HostConfig};
 use further::Starter;
-pub use interface::{AnyHost, CheckpointFailure, EventSink, HostError, HostEvent, Strategy, WhichCommand};
+pub use interface::{AnyHost, CheckpointFailure, EventSink, HostError, HostEvent, Strategy};
 pub use kept::{HostState, Waiting, with_time, with_timers_parked, without_waiting};
 pub use meter::{Failed, Measured, Meter};
 pub use migrations::MigrationProgress;
 use migrations::{Migrated, Restoring};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
-pub use rulings::{Correction, Rulings, SlotRules};
+pub use rules::SlotRules;
 use tentative::end::{self, Ending};
 use tentative::{Root, SlotEnd};
 pub use times::Deadlines;
@@ -132,11 +123,7 @@ impl<A: Application> Host<A> {
 
 impl<A: Application> AnyHost for Host<A> {
     fn execute(&self, work: SlotWork) -> Result<(), HostError> {
-        self.execute_under(work, SlotRules::default())
-    }
-
-    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
-        self.0.queue().execute(work, rules)?;
+        self.0.queue().execute(work)?;
         self.0.pump();
         Ok(())
     }
@@ -176,10 +163,6 @@ impl<A: Application> AnyHost for Host<A> {
 
     fn computing(&self) -> Vec<Computing> {
         self.0.queue().computing(Activity::operations_while_polled)
-    }
-
-    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
-        self.0.queue().result(slot, which)
     }
 
     fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
@@ -250,10 +233,6 @@ impl<A: Application> AnyHost for Host<A> {
         self.0.progress().clone()
     }
 
-    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        self.read_all(chunks, &|_| {})?.check()
-    }
-
     fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<release::Report, String> {
         release::read_pending(&*self.0.application, chunks, on_read)
     }
@@ -300,7 +279,6 @@ impl<A: Application> Inner<A> {
         match act {
             Act::Admit { tickets } => self.admit(tickets),
             Act::Timers { ticket, rules } => self.admit_timers(ticket, rules),
-            Act::Correct { ticket, corrections } => self.admit_corrections(ticket, corrections),
             Act::Fill => self.scheduler.fill().expect(ROOM),
             Act::Suspend => {
                 let host = Arc::downgrade(self);
@@ -321,8 +299,8 @@ impl<A: Application> Inner<A> {
                 drop(catch_unwind(AssertUnwindSafe(set)));
             }
             Act::End { ending, restores } => self.end(*ending, restores),
-            Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant } => {
-                let take = || self.take_state(strategy, trace, waiting, dormant.map(|stored| *stored));
+            Act::Checkpoint { slot, strategy, waiting, restores, dormant } => {
+                let take = || self.take_state(strategy, waiting, dormant.map(|stored| *stored));
                 let taken = catch_unwind(AssertUnwindSafe(take));
                 let taken = taken.unwrap_or(Err(CheckpointFailure::Panicked));
                 let event = match taken {
@@ -358,7 +336,6 @@ impl<A: Application> Inner<A> {
     fn take_state(
         self: &Arc<Self>,
         strategy: Strategy,
-        trace: u64,
         waiting: Vec<Arc<PendingCommand>>,
         dormant: Option<Stored>,
     ) -> Result<Taken, CheckpointFailure> {
@@ -366,7 +343,7 @@ impl<A: Application> Inner<A> {
             Some((state, stored)) => state.cut_of(stored),
             None => self.application.cut(),
         };
-        let kept = HostState::new(trace, waiting, &self.timers).at(self.queue().time);
+        let kept = HostState::new(waiting, &self.timers).at(self.queue().time);
         self.queue().cut_taken();
         let host = Arc::downgrade(self);
         let timers = kept.pages.clone();
@@ -390,10 +367,7 @@ impl<A: Application> Inner<A> {
     fn restore(self: &Arc<Self>, slot: Slot, chunks: &[Chunk], restores: u64) {
         self.progress().begin();
         let before = self.queue().replace_dormant(None);
-        let read = HostState::read(chunks).inspect(|(kept, _)| {
-            let mut queue = self.queue();
-            (queue.time, queue.compares) = (kept.time, kept.trace == 0);
-        });
+        let read = HostState::read(chunks).inspect(|(kept, _)| self.queue().time = kept.time);
         let restored = match read {
             Ok((kept, chunks))
                 if self.application.state().is_some_and(|state| state.must_migrate(chunks)) =>
@@ -422,39 +396,6 @@ impl<A: Application> Inner<A> {
         assert!(admitted.expect(ROOM) == tickets, "scheduler and execution queue number tasks differently");
     }
 
-    /// Admits a task that makes entries equal on all replicas.
-    fn admit_corrections(self: &Arc<Self>, ticket: Ticket, corrections: Arc<[Correction]>) {
-        let host = Arc::downgrade(self);
-        let make = move || {
-            let (host, corrections) = (host.clone(), Arc::clone(&corrections));
-            async move {
-                let parts = host
-                    .upgrade()
-                    .filter(|host| host.queue().begins(ticket).is_some())
-                    .map(Inner::into_parts);
-                if let Some((application, atomic, _)) = parts
-                    && let Some(state) = application.state()
-                {
-                    let tables = BTreeSet::from_iter(corrections.iter().map(|it| it.table.as_str()));
-                    let indexes = tables.iter().flat_map(|table| state.index_spans(table)).collect();
-                    let _commits = match &atomic {
-                        Some(atomic) => Some(atomic.lock_entries(&corrections, indexes).await),
-                        None => None,
-                    };
-                    for correction in &*corrections {
-                        let Correction { table, key, value, .. } = correction;
-                        let own = || host.upgrade()?.queue().own_write(correction);
-                        state.correct((table, key), own, value).await;
-                    }
-                    tables.into_iter().for_each(|table| state.rebuild_indexes(table));
-                }
-                Ok(Vec::new())
-            }
-        };
-        let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
-        assert!(admitted.expect(ROOM) == ticket.0, "scheduler and execution queue number tasks differently");
-    }
-
     fn follow(self: &Arc<Self>, ticket: Ticket) -> Follow<A> {
         Follow { host: Arc::downgrade(self), ticket }
     }
@@ -462,10 +403,10 @@ impl<A: Application> Inner<A> {
     /// The command of `ticket` and its context. `None` if a restore has dropped it.
     fn begins(self: &Arc<Self>, ticket: Ticket) -> Option<Begun> {
         let mut queue = self.queue();
-        let (activity, now, behaviour) = queue.begins(ticket)?;
+        let (activity, now) = queue.begins(ticket)?;
         let is_paused = queue.is_paused(&activity);
         drop(queue);
-        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now, behaviour });
+        let surroundings = Arc::new(Around { host: Arc::downgrade(self), ticket, now });
         let context = activity.pending().context(now, surroundings);
         Some(Begun { context, activity, atomic: self.atomic.clone(), is_paused })
     }
@@ -518,7 +459,7 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
         }
         smr_uds::set_wait_quota(visitors::wait_quota(visitor, context.caller()));
     }
-    if let Some(request) = stream::Request::of(command).filter(|_| context.has_rules_of_0_3_0()) {
+    if let Some(request) = stream::Request::of(command) {
         if !allowed.includes_verb(&request.verb) {
             return Err(CommandFault::ReadsOnly);
         }
@@ -527,8 +468,7 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
             None => Answer::Refused(StreamError::NoSuchStream).reply(),
         });
     }
-    if let Some(request) = delivery::Request::of(command).filter(|_| context.behaviour() >= Behaviour::V0_4_0)
-    {
+    if let Some(request) = delivery::Request::of(command) {
         if !allowed.includes_delivery(&request.verb) {
             return Err(CommandFault::ReadsOnly);
         }
@@ -612,14 +552,9 @@ struct Around<A> {
     host: Weak<Inner<A>>,
     ticket: Ticket,
     now: Timestamp,
-    behaviour: Behaviour,
 }
 
 impl<A: Application> Surroundings for Around<A> {
-    fn behaviour(&self) -> Behaviour {
-        self.behaviour
-    }
-
     fn spawn(&self, place: Place, ctx: &Context, command: Vec<u8>, parent: Option<Committed>) -> Asked<'_> {
         let child = PendingCommand::child(place, ctx.caller(), command);
         Box::pin(

@@ -1,4 +1,4 @@
-//! The commands of `smrcloud import`. The host answers them, from version 11 on.
+//! The commands of `smrcloud import`. The host answers them.
 //!
 //! ```text
 //!   a table   Describe, Begin, Add ... Add, Commit, Close        or, with bad rows: Problems, Forget
@@ -36,7 +36,6 @@ const REASON_CHARS_MAX: usize = 240;
 
 /// The destination of rows. It has at most one open import.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Target {
     /// A table, a cell or a counter.
     Table(String),
@@ -55,7 +54,6 @@ pub struct Id {
 
 /// A question to the host.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Request {
     /// Asks for all open imports.
     List,
@@ -71,7 +69,6 @@ pub enum Request {
 
 /// A part of an import.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the fields have the meanings of `Progress` and `Row`")]
 pub enum Step {
     /// Opens the import, unless the state knows it.
@@ -105,7 +102,6 @@ pub struct Row {
 
 /// How a table stores imported values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Form {
     /// Unchanged, for the rows of an export.
     Given,
@@ -158,7 +154,6 @@ pub struct Progress {
 
 /// The reply to a [`Request`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Answer {
     /// To most steps.
     Progress(Progress),
@@ -174,7 +169,6 @@ pub enum Answer {
 
 /// The reason why a request has no effect.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "each has its text")]
 pub enum Refusal {
     #[error("only an atomic program with declared commands takes imports")]
@@ -241,7 +235,7 @@ impl Answer {
         [HEAD, &encode(self)].concat()
     }
 
-    /// `None` for the reply of a service before version 11.
+    /// `None` for any other reply.
     #[must_use]
     pub fn of(reply: &[u8]) -> Option<Answer> {
         borsh::from_slice(reply.strip_prefix(HEAD)?).ok()

@@ -1,12 +1,9 @@
 //! The trait [`Application`], the collections of its [`state`], and the [`host`] that executes its commands.
 //!
-//! `smr-app` re-exports all of it, and adds the built-in applications. Its items are stable under those
-//! names. Only a crate that `smr-app` imports depends on this one.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
+//! `smr-app` re-exports all of it, and adds the built-in applications. Only a crate that `smr-app` imports
+//! depends on this one.
 
 pub mod application;
-mod behaviour;
 mod call;
 pub mod host;
 mod import;
@@ -21,11 +18,9 @@ pub use application::declared::{self, Origin};
 pub use application::{
     Application, Context, Place, RestoreError, Rng, TimerError, TimerView, Unavailable, User,
 };
-pub use behaviour::Behaviour;
 pub use host::{
-    AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Correction,
-    Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Rulings,
-    SlotRules, SlotWork, Strategy, WhichCommand,
+    AnyHost, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Deadlines, EventSink,
+    Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, SlotRules, SlotWork, Strategy,
 };
 pub use state::{Timer, TimerState};
 pub use writes::{Write, note_failure, note_undecodable};

@@ -68,8 +68,8 @@
 //! # let texts = ["deposit ann 7", "deposit bob 1", "move ann bob 5", "move ann bob 5", "total"];
 //! # let commands = texts.map(|text| HostCommand { caller, command: text.as_bytes().to_vec() }).to_vec();
 //! # let (slot, time, seed) = (smr_wire::Slot(1), smr_wire::Timestamp(0), Default::default());
-//! # let (timers, fill, rulings) = (false, true, Default::default());
-//! # host.execute(SlotWork { slot, time, seed, commands, timers, fill, rulings }).unwrap();
+//! # let (timers, fill, rules) = (false, true, Default::default());
+//! # host.execute(SlotWork { slot, time, seed, commands, timers, fill, rules }).unwrap();
 //! # smr_uds::Seeded::new(1).run(host.scheduler());
 //! # let HostEvent::Executed { outcomes, .. } = seen.lock().unwrap().remove(0) else { panic!() };
 //! # let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
@@ -109,7 +109,6 @@ mod migration;
 mod migration_report;
 mod migrator;
 mod online;
-#[doc(hidden)]
 pub mod outline;
 mod page;
 mod paging;

@@ -1,11 +1,10 @@
 //! Timers: commands that start at an agreed time. They are in one of two places:
 //!
 //! - *Pages* count towards the size of the state, and have no limit of their own.
-//! - The *list* has the timers of slots before release 0.3.0, and those whose command is too long for a page.
-//!   Each checkpoint encodes all of it, so it is bounded. An upgrade moves no timer: the list empties as
-//!   they start.
+//! - The *list* takes those whose command is too long for a page. Each checkpoint encodes all of it, so it is
+//!   bounded.
 //!
-//! From release 0.4.0 on, a timer or spawned command that cannot run returns to the pages:
+//! A timer or spawned command that cannot run returns to the pages:
 //!
 //! ```text
 //!   scheduled --due--> runs --a reply, also a refusal of its handler--> gone
@@ -42,10 +41,7 @@ pub use summary::{HeldTimer, TimerSummary};
 use table::{HasRoom, Table, ready_at};
 pub(crate) use table::{Listed, by_time, park};
 
-/// Maximum number of timers that slots before release 0.3.0 have set.
-pub const TIMERS_MAX: usize = 1 << 14;
-
-/// Maximum bytes of their commands, together with the commands above [`TIMER_COMMAND_BYTES_MAX`].
+/// Maximum bytes of the commands in the list, which takes those above [`TIMER_COMMAND_BYTES_MAX`].
 pub const TIMERS_BYTES_MAX: usize = 32 << 20;
 
 /// Maximum number of timers that start in one slot. The others start in the next slot with timers.
@@ -67,12 +63,11 @@ pub(crate) struct Timers {
     page_bytes: AtomicU64,
 }
 
-/// What the log has decided about the timers of a slot, from release 0.4.0 on.
-#[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
+/// What the log has decided about the timers of a slot.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct TimerRules {
-    /// Most timers that start. `None` starts up to [`DUE_MAX`], whatever their verbs are.
-    pub budget: Option<u16>,
+    /// Most timers that start. Each verb has an allowance within it.
+    pub budget: u16,
     /// Whether the state exceeds its limit.
     pub is_state_full: bool,
     /// They begin in a slot with [`SlotWork::timers`](crate::SlotWork::timers), and may need further ones. No
@@ -80,7 +75,17 @@ pub struct TimerRules {
     pub changes: Vec<TimerChange>,
 }
 
+impl Default for TimerRules {
+    fn default() -> TimerRules {
+        TimerRules { budget: TimerRules::UNLIMITED, is_state_full: false, changes: Vec::new() }
+    }
+}
+
 impl TimerRules {
+    /// The budget of a slot for which no client waits, as in a rehearsal or a test. Up to [`DUE_MAX`] timers
+    /// start, whatever their verbs are.
+    pub const UNLIMITED: u16 = u16::MAX;
+
     /// How far the agreed time has gone back since the last slot with tasks, if it has.
     pub(crate) fn set_back_ms(&self) -> Option<u64> {
         self.changes.iter().filter_map(TimerChange::set_back_ms).reduce(u64::saturating_add)
@@ -91,8 +96,6 @@ impl TimerRules {
 pub(crate) struct Unnamed {
     pub(crate) place: Place,
     pub(crate) timer: Timer,
-    /// Whether its slot has the rules of release 0.3.0.
-    pub(crate) may_be_paged: bool,
 }
 
 /// The list has no room for a further timer.
@@ -123,11 +126,11 @@ impl Timers {
 
     /// Adds the `unnamed` timers and applies the `changes`, or does nothing.
     pub(crate) async fn apply(&self, unnamed: Vec<Unnamed>, changes: &TimerChanges) -> Result<(), ListFull> {
-        let is_paged = |new: &Unnamed| new.may_be_paged && new.timer.command.len() <= TIMER_COMMAND_BYTES_MAX;
+        let is_paged = |new: &Unnamed| new.timer.command.len() <= TIMER_COMMAND_BYTES_MAX;
         let (paged, listed): (Vec<_>, Vec<_>) = unnamed.into_iter().partition(is_paged);
         let mut table = self.table.lock().await;
         let bytes = table.listed_bytes + listed.iter().map(|new| new.timer.command.len()).sum::<usize>();
-        if table.listed.len() + listed.len() > TIMERS_MAX || bytes > TIMERS_BYTES_MAX {
+        if bytes > TIMERS_BYTES_MAX {
             return Err(ListFull);
         }
         table.listed_bytes = bytes;

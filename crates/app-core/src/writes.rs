@@ -8,8 +8,6 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_wire::Timestamp;
 use smr_wire::stream::Appended;
 
-use crate::behaviour::Behaviour;
-
 /// A write of a command to an entry of a table.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Write {
@@ -27,7 +25,6 @@ pub(crate) struct Writes(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    behaviour: Behaviour,
     writes: Mutex<Vec<Write>>,
     appended: Mutex<ByStream>,
     /// A hash of its changes of timers.
@@ -51,10 +48,6 @@ thread_local! {
 }
 
 impl Writes {
-    pub(crate) fn under(behaviour: Behaviour) -> Writes {
-        Writes(Arc::new(Inner { behaviour, ..Inner::default() }))
-    }
-
     /// Adds the writes of this thread to these, until the result is dropped.
     pub(crate) fn record(&self) -> Recording {
         RUNNING.set(Some(self.clone()));
@@ -97,12 +90,6 @@ impl Writes {
     }
 }
 
-/// The last value that a command with these writes gave to an entry.
-pub(crate) fn last(writes: &[Write], table: &str, key: &[u8]) -> Option<Option<Vec<u8>>> {
-    let last = writes.iter().rev().find(|write| &*write.table == table && write.key == key);
-    last.map(|write| write.value.clone())
-}
-
 #[derive(Debug)]
 pub(crate) struct Recording;
 
@@ -127,11 +114,6 @@ pub(crate) fn note_timer(name: &str, timer: Option<(Timestamp, &[u8])>) {
     RUNNING.with_borrow(|writes| writes.iter().for_each(|writes| writes.note_timer(name, timer)));
 }
 
-/// The behaviour of the command that this thread executes.
-pub(crate) fn behaviour() -> Option<Behaviour> {
-    RUNNING.with_borrow(|writes| writes.as_ref().map(|Writes(inner)| inner.behaviour))
-}
-
 /// Notes that the running command cannot read an entry, since replicas differ on it.
 pub(crate) fn note_unreadable() {
     RUNNING.with_borrow(|writes| {
@@ -152,7 +134,6 @@ pub(crate) fn note_raised() {
 
 /// Notes that the running command is refused for its arguments, although they pass
 /// [`check_command`](crate::Application::check_command). A timer is parked then.
-#[doc(hidden)]
 pub fn note_undecodable() {
     RUNNING.with_borrow(|writes| {
         if let Some(Writes(inner)) = writes {
@@ -163,7 +144,6 @@ pub fn note_undecodable() {
 
 /// Notes why the command that this thread executes fails, for [`Meter::failed`](crate::host::Meter::failed).
 /// Returns `false` if no command runs, or it has failed already. A panic hook may call it.
-#[doc(hidden)]
 #[must_use]
 pub fn note_failure(traceback: &str) -> bool {
     let running = RUNNING.try_with(|running| running.try_borrow().ok()?.clone()).ok().flatten();
@@ -205,8 +185,7 @@ mod tests {
         note(&table, b"k", Some(vec![2]));
         drop(recording);
         note(&table, b"k", Some(vec![3]));
-        assert_eq!(writes.all().len(), 2);
-        assert_eq!(last(&writes.all(), "t", b"k"), Some(Some(vec![2])));
-        assert_eq!(last(&writes.all(), "other", b"k"), None);
+        let values = Vec::from_iter(writes.all().iter().map(|write| write.value.clone()));
+        assert_eq!(values, [Some(vec![1]), Some(vec![2])]);
     }
 }

@@ -7,8 +7,6 @@
 //!
 //! `generator`, `shrink`, `calendar` and `warnings` are pure. `lab` runs the processes, and `campaign` is the
 //! loop around them all. `cost` measures the verbs for the planner.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod calendar;
 mod callers;

@@ -25,7 +25,6 @@ const RESERVED: [&str; 10] =
 /// A respect in which machines differ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Condition {
-    HashSeed,
     TimeZone,
     Environment,
     HostName,
@@ -35,8 +34,7 @@ pub(crate) enum Condition {
 }
 
 impl Condition {
-    pub(crate) const ALL: [Condition; 7] = [
-        Condition::HashSeed,
+    pub(crate) const ALL: [Condition; 6] = [
         Condition::TimeZone,
         Condition::Environment,
         Condition::HostName,
@@ -47,7 +45,6 @@ impl Condition {
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Condition::HashSeed => "the hash seed, which orders sets",
             Condition::TimeZone => "the time zone or the local date",
             Condition::Environment => "the environment variables",
             Condition::HostName => "the host name",
@@ -105,11 +102,9 @@ impl Machines {
         let mut first = Machine::default();
         set(&mut first, &["TZ"], zone("Pacific/Pago_Pago", "SST11"));
         set(&mut first, &["LANG", "LC_ALL"], "C.UTF-8");
-        set(&mut first, &["PYTHONHASHSEED"], "1");
         let mut second = first.clone();
         for condition in varied {
             match condition {
-                Condition::HashSeed => set(&mut second, &["PYTHONHASHSEED"], "2"),
                 // The zones are 25 hours apart, so their dates always differ.
                 Condition::TimeZone => set(&mut second, &["TZ"], zone("Pacific/Kiritimati", "LINT-14")),
                 Condition::Locale => set(&mut second, &["LANG", "LC_ALL"], "tr_TR.UTF-8"),

@@ -162,7 +162,7 @@ fn report(strategy: Option<Strategy>, executed: &[Instant], seen: Option<&Seen>)
 fn main() {
     let megabytes = std::env::args().find_map(|argument| argument.parse::<u64>().ok()).unwrap_or(1024);
     let keys = (megabytes << 20) / (KEY + VALUE) as u64;
-    let limits = Limits { store_bytes_max: 8 << 30, ..Limits::default() };
+    let limits = Limits::default();
     let mut service = Service::new(Kv::new(limits), 2);
     let mut key = 0..;
     let begin = now();

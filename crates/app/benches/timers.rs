@@ -11,7 +11,6 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
-use smr_app::Behaviour;
 use smr_app::state::{Section, State, Taken};
 use smr_app::{
     AnyHost, Application, Context, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
@@ -68,9 +67,9 @@ impl Service {
         self.slot = self.slot.next();
         let command = HostCommand { caller: ClientId(PublicKey([0; 32])), command: command.into() };
         let (slot, commands) = (self.slot, vec![command; count as usize]);
-        let (time, seed, rulings) = (Timestamp(slot.0), Digest::default(), Default::default());
-        let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings };
-        self.host.execute_under(work, SlotRules::of(Behaviour::LATEST)).expect("the next slot");
+        let (time, seed, rules) = (Timestamp(slot.0), Digest::default(), SlotRules::default());
+        let work = SlotWork { slot, time, seed, commands, timers: true, fill: true, rules };
+        self.host.execute(work).expect("the next slot");
         self.event();
     }
 

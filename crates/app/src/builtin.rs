@@ -42,13 +42,7 @@ pub fn registry() -> &'static [Builtin] {
             about: "an ordered key-value store: get, put, delete, cas, scan, size, help",
             first_steps: &["put greeting hello", "get greeting"],
             usages: kv::USAGES,
-            start: |config, sink| {
-                Ok(Box::new(Host::new(
-                    kv::Kv::new(kv::Limits::default()).limited_by_service(),
-                    config,
-                    sink,
-                )?))
-            },
+            start: |config, sink| Ok(Box::new(Host::new(kv::Kv::new(kv::Limits::default()), config, sink)?)),
         },
         Builtin {
             name: "bank",
@@ -82,30 +76,11 @@ pub(crate) mod tests {
     use smr_uds::{Scheduler, Seeded, TaskEnd, preset};
     use smr_wire::{ClientId, Slot, Timestamp};
 
-    use crate::Behaviour;
     use crate::application::{Application, Context, Place};
-    use crate::host::{
-        AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork,
-    };
 
     /// The replies to `commands`, executed one after the other.
     pub(crate) fn replies(application: impl Application, commands: &[&str]) -> Vec<String> {
         after(application, commands).1
-    }
-
-    /// The reply to `command` in a slot with this behaviour.
-    pub(crate) fn reply_under(behaviour: Behaviour, application: impl Application, command: &str) -> String {
-        let (sender, events) = std::sync::mpsc::channel();
-        let sink = Arc::new(move |event| sender.send(event).unwrap());
-        let host = Host::new(application, HostConfig::new(preset::sequential()), sink).unwrap();
-        let commands = vec![HostCommand { caller: ClientId(PublicKey([0; 32])), command: command.into() }];
-        let (slot, time, seed, rulings) = (Slot(1), Timestamp(1), Digest::default(), Default::default());
-        let work = SlotWork { slot, time, seed, commands, timers: false, fill: true, rulings };
-        host.execute_under(work, SlotRules::of(behaviour)).unwrap();
-        Seeded::new(1).run(host.scheduler());
-        let Ok(HostEvent::Executed { mut outcomes, .. }) = events.try_recv() else { panic!("not executed") };
-        let Some(Some(CommandOutcome::Answer(reply))) = outcomes.pop() else { panic!("a fault") };
-        String::from_utf8(reply).unwrap()
     }
 
     /// The application after `commands`, executed one after the other, and their replies.

@@ -43,9 +43,8 @@ pub mod usage;
 
 #[doc(inline)]
 pub use smr_app_core::{
-    AnyHost, Application, Behaviour, CheckpointFailure, CommandFault, CommandOutcome, CommandResult,
-    Computing, Context, Correction, Deadlines, EventSink, Host, HostCommand, HostConfig, HostError,
-    HostEvent, LateOutcome, Origin, Place, RestoreError, Rng, Rulings, SlotRules, SlotWork, Strategy, Timer,
-    TimerError, TimerState, TimerView, Unavailable, User, WhichCommand, Write, application, declared, host,
-    note_failure, note_undecodable, reply_room, state, text,
+    AnyHost, Application, CheckpointFailure, CommandFault, CommandOutcome, CommandResult, Computing, Context,
+    Deadlines, EventSink, Host, HostCommand, HostConfig, HostError, HostEvent, LateOutcome, Origin, Place,
+    RestoreError, Rng, SlotRules, SlotWork, Strategy, Timer, TimerError, TimerState, TimerView, Unavailable,
+    User, Write, application, declared, host, note_failure, note_undecodable, reply_room, state, text,
 };

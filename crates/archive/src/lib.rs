@@ -14,8 +14,6 @@
 //! manifest names. Each manifest is complete: a base shares packs with earlier ones, but needs none of them.
 //!
 //! The owner of the store sees names and sizes, and can remove objects. It cannot read, change or rename one.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod archive;
 mod cipher;

@@ -14,8 +14,6 @@
 //! - `commands`: a file of commands in place of a workload, with its own clients and report;
 //! - `answers`: the time for which clients wait;
 //! - `cost`: the resources that the replicas used.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod answers;
 mod chance;

@@ -41,7 +41,7 @@ pub use self::streams::{StreamFailure, Subscription};
 pub use self::worker::Worker;
 use crate::config::{BadConfig, Config};
 use crate::invocation::{Invocation, Report};
-use crate::outcome::{Certified, Failure, NO_KEYS, Proven, Route, Unknown};
+use crate::outcome::{Certified, Failure, Proven, Route, Unknown};
 use crate::proof::{ProofCheck, ServiceProofs};
 
 /// Largest number of calls in the mailbox. Further callers wait, and their deadline starts later.
@@ -257,23 +257,6 @@ impl Client {
             return Err(Failure::Closed);
         }
         result.await.unwrap_or(Err(Failure::Abandoned))
-    }
-
-    /// Whether the service behaves as under release 0.3.0 or a later one. The certified id of the session
-    /// shows that, so no command is sent. `false` may persist for a minute after an upgrade, or for up to an
-    /// hour if a call has ended as [`Failure::Unknown`].
-    ///
-    /// # Errors
-    /// The service has opened no session within `limit`.
-    pub async fn follows_0_3(&self, limit: Duration) -> Result<bool, Failure> {
-        let (done, result) = oneshot::channel();
-        if self.mail.send(Mail::AskForKeys { limit_ms: ms_of(limit), done }).await.is_err() {
-            return Err(Failure::Closed);
-        }
-        match result.await.unwrap_or(Err(Failure::Closed)) {
-            Err(Failure::Forbidden { why: NO_KEYS }) => Ok(false),
-            result => result.map(|()| true),
-        }
     }
 
     /// Asks again for the outcome of a command, under its old number.

@@ -43,7 +43,7 @@ impl StreamEvent {
     /// streams, also after a restore.
     #[must_use]
     pub fn key(&self, stream: &str) -> String {
-        // The correction of an earlier event changes the digest.
+        // Not the digest: keys that callers have stored must stay.
         let event = (stream, self.cursor.number, self.record.slot, self.record.time);
         format!("{:.32}", Digest::of_value("SMRCLOUD-EVENT-KEY-V1", &event).to_string())
     }

@@ -25,7 +25,6 @@ mod cosigned;
 mod envelopes;
 pub mod event;
 mod exchange;
-mod input;
 mod keyed;
 mod last_proof;
 mod pace;
@@ -57,7 +56,6 @@ use self::contacts::{Contacts, doubled};
 use self::envelopes::Question;
 pub use self::event::{ContactId, Effect, Event, Report, Ticket};
 use self::exchange::Exchange;
-pub use self::input::Input;
 use self::ranking::Ranking;
 use self::verbs::Verbs;
 use crate::chance::Chance;
@@ -86,8 +84,6 @@ pub struct Invocation {
     /// Commands without a number, by deadline. Limited by `calls_waiting_max` and `waiting_bytes_max`.
     waiting: VecDeque<Waiting>,
     waiting_bytes: u64,
-    /// Whether a call with a key has come since the session was last checked for it.
-    has_keyed: bool,
     /// Numbered commands without an outcome: at most the window, one opening, and `calls_waiting_max`
     /// repeated ones.
     asked: BTreeMap<CommandId, Asked>,
@@ -210,7 +206,6 @@ impl Invocation {
             sessions_gone: 0,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            has_keyed: false,
             asked: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             exchanges: BTreeMap::new(),
@@ -245,27 +240,18 @@ impl Invocation {
     }
 
     /// Processes events and appends the effects. Commands that arrive in one step share a request. `clock` is
-    /// any clock in milliseconds that never runs backwards.
+    /// any clock in milliseconds that never runs backwards. After [`Event::Cosigns`], the runtime sends the
+    /// frames of [`Invocation::frame_for`].
     pub fn step(
         &mut self,
         clock: Timestamp,
         events: impl IntoIterator<Item = Event>,
         effects: &mut Vec<Effect>,
     ) {
-        self.advance(clock, events.into_iter().map(Input::Event), effects);
-    }
-
-    /// As [`Invocation::step`], for a runtime that sends the frames of [`Invocation::frame_for`].
-    pub fn advance(
-        &mut self,
-        clock: Timestamp,
-        inputs: impl IntoIterator<Item = Input>,
-        effects: &mut Vec<Effect>,
-    ) {
         self.clock = clock;
         self.proven.clear();
         self.pushes.clear();
-        inputs.into_iter().for_each(|input| self.input(input));
+        events.into_iter().for_each(|event| self.event(event));
         self.give_up_late();
         // A faulty contact may claim to belong to another service, so most contacts have to. Meanwhile the
         // client keeps trying to open a session.
@@ -291,24 +277,6 @@ impl Invocation {
         self.waiting.is_empty() && self.deadlines.is_empty()
     }
 
-    fn input(&mut self, input: Input) {
-        match input {
-            Input::Event(event) => self.event(event),
-            Input::Cosigns(contact) => self.contacts.will_cosign(contact),
-            Input::Frame { contact, frame } => self.frame(contact, frame),
-            Input::Call { ticket, header, command, limit_ms, accepts } => {
-                let caller = Caller { accepts, ..self.caller(ticket, limit_ms) };
-                match header {
-                    Some(header) => self.call_keyed(caller, header.before(&command)),
-                    None => self.call(caller, command),
-                }
-            }
-            Input::Again { ticket, unknown, limit_ms, accepts } => {
-                self.again(Caller { accepts, ..self.caller(ticket, limit_ms) }, unknown);
-            }
-        }
-    }
-
     fn event(&mut self, event: Event) {
         match event {
             Event::Start => self.open_session(),
@@ -318,15 +286,20 @@ impl Invocation {
             Event::Again { ticket, unknown } => {
                 self.again(self.caller(ticket, self.config.deadline_ms), unknown);
             }
-            Event::CallWithin { ticket, command, limit_ms } => {
-                self.call(self.caller(ticket, limit_ms), command);
+            Event::CallWithin { ticket, header, command, limit_ms, accepts } => {
+                let caller = Caller { accepts, ..self.caller(ticket, limit_ms) };
+                match header {
+                    Some(header) => self.call_keyed(caller, header.before(&command)),
+                    None => self.call(caller, command),
+                }
             }
-            Event::AgainWithin { ticket, unknown, limit_ms } => {
-                self.again(self.caller(ticket, limit_ms), unknown);
+            Event::AgainWithin { ticket, unknown, limit_ms, accepts } => {
+                self.again(Caller { accepts, ..self.caller(ticket, limit_ms) }, unknown);
             }
             Event::Contacts(ids) => self.set_contacts(&ids),
             Event::Moved(contact) => self.moved(contact),
             Event::ReadsDeadlines(contact) => self.contacts.reads_deadlines(contact),
+            Event::Cosigns(contact) => self.contacts.will_cosign(contact),
             Event::KnowsChannel { contact, channel } => self.identify(contact, channel),
             Event::Connected(contact, proof) => self.connected(contact, proof),
             Event::Disconnected { contact, why } => self.disconnected(contact, why),
@@ -334,7 +307,7 @@ impl Invocation {
                 self.contacts.estranged(contact);
                 self.disconnected(contact, why);
             }
-            Event::Frame { contact, frame } => self.frame(contact, frame.into()),
+            Event::Frame { contact, frame } => self.frame(contact, frame),
             Event::Timer => self.armed = None,
             Event::Close if self.is_idle() => self.close_session(),
             Event::Close => {}
@@ -360,7 +333,6 @@ impl Invocation {
 
     fn enqueue(&mut self, caller: Caller, command: Vec<u8>) {
         self.waiting_bytes += command.len() as u64;
-        self.has_keyed |= caller.is_keyed;
         let place = self.waiting.partition_point(|other| other.caller.deadline <= caller.deadline);
         self.waiting.insert(place, Waiting { caller, command });
     }
@@ -390,7 +362,7 @@ impl Invocation {
             self.effects.push(Effect::Done { ticket: caller.ticket, result });
             return;
         }
-        let is_keyed = about.session.is_of_0_3() && KeyHeader::split(&unknown.command).is_some();
+        let is_keyed = KeyHeader::split(&unknown.command).is_some();
         let caller = Caller { is_keyed, ..caller.sending(&unknown.command) };
         let command = Command { number: about.number, bytes: unknown.command };
         let exchange = |timed| Exchange::of_commands(about.session, vec![timed]);

@@ -13,10 +13,6 @@
 use smr_text::untrusted::one_line;
 use smr_wire::{Hint, Refusal, ReplyProof, RequestNumber, SessionId, Slot};
 
-/// Reason of [`Failure::Forbidden`] for a call with an idempotency key, if the service behaves as before
-/// release 0.3.0. The command was never sent.
-pub const NO_KEYS: &str = "it keeps no idempotency keys before release 0.3.0; the command was not sent";
-
 /// Reason of [`Failure::Forbidden`] for each fault that begins with
 /// [`TRY_LATER`](smr_wire::client::TRY_LATER). The same call may succeed later.
 pub const UNAVAILABLE: &str = "the verb is paused or in quarantine, the program had to stop, or too few \
@@ -56,9 +52,7 @@ impl From<Proven> for Certified {
 }
 
 /// The way on which a command got its answer, as its proof shows.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Route {
     /// The command took a slot.
     Log,
@@ -86,7 +80,7 @@ pub enum Failure {
     Forbidden {
         /// [`NO_RIGHTS`](smr_wire::client::NO_RIGHTS), [`READS_ONLY`](smr_wire::client::READS_ONLY),
         /// [`UNAVAILABLE`] or [`STATE_FULL`](smr_wire::client::STATE_FULL). For a call with a key also
-        /// [`KEY_REUSED`](crate::KEY_REUSED), [`KEYS_FULL`](crate::KEYS_FULL) or [`NO_KEYS`].
+        /// [`KEY_REUSED`](crate::KEY_REUSED) or [`KEYS_FULL`](crate::KEYS_FULL).
         why: &'static str,
     },
     /// Certified: the command had not run when its deadline passed, a little before the end of the call. It

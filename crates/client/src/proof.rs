@@ -15,7 +15,7 @@ pub trait ProofCheck: Send + Sync {
 
     /// Whether all these signatures of reply keys are valid by ZIP 215.
     fn verify_claims(&self, claims: &[Claim]) -> bool {
-        Verifier::new(0).verify_certificate(claims)
+        Verifier::new(0).verify_all(claims)
     }
 }
 
@@ -43,7 +43,6 @@ impl ServiceProofs {
     pub fn new(key: ServiceKey, remembered_max: usize) -> ServiceProofs {
         let parts = (0..PARTS).map(|_| Mutex::default()).collect();
         let reply_keys = Verifier::new(remembered_max);
-        reply_keys.verify_together();
         ServiceProofs { key, parts, part_max: remembered_max.div_ceil(PARTS), reply_keys }
     }
 
@@ -82,7 +81,7 @@ impl ProofCheck for ServiceProofs {
     }
 
     fn verify_claims(&self, claims: &[Claim]) -> bool {
-        self.reply_keys.verify_certificate(claims)
+        self.reply_keys.verify_all(claims)
     }
 }
 

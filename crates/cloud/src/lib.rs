@@ -7,13 +7,12 @@
 //!   commands      store what is wanted, and run the loop until it is reached
 //!   supervisor    runs the loop without end, for a service or a zone
 //!   reconciler    the loop: observe, plan, perform
+//!   salvage       the last state in the stores of a stopped service
 //!   planner       wanted state and inventory in, steps out; pure
 //!   inventory     facts about machines and replicas, and their diagnosis
 //!   state         the record and the other files of a service
 //!   provider      starts and stops replicas
 //! ```
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
@@ -23,6 +22,7 @@ mod planner;
 pub mod provider;
 mod reconciler;
 mod recovery;
+mod salvage;
 #[cfg(test)]
 mod simulator;
 mod state;
@@ -67,7 +67,6 @@ pub use state::options::{Consent, DeployOptions, Losses, Machine, ProgramSource}
 pub use state::privacy::private_temporary;
 pub use state::record::Record;
 pub use state::record_store::{Lock, RecordStore};
-pub use state::rules::next_rules;
 pub use state::service::{self, Home, ServiceDir};
 pub use state::web::Owner;
 pub use supervisor::{Event, Supervision, zone};

@@ -14,6 +14,7 @@ pub(crate) mod asking;
 mod budgets;
 mod candidate;
 mod configuration;
+mod conversion;
 pub(crate) mod delivery;
 pub(crate) mod deposit;
 pub(crate) mod described;

@@ -24,7 +24,7 @@ pub(crate) mod recovery;
 pub(crate) mod refusal;
 pub(crate) mod releases;
 pub(crate) mod revision;
-pub(crate) mod rules;
+pub(crate) mod secret;
 pub mod service;
 pub(crate) mod sightings;
 pub mod statement;
@@ -38,7 +38,7 @@ use smr_replica::{Genesis, Reconfiguration};
 pub(crate) struct Wanted {
     pub(crate) record: record::Record,
     pub(crate) genesis: Option<Genesis>,
-    /// `None` if an earlier release stored the service, which kept no copies of programs.
+    /// `None` if the service has no copy of its program.
     pub(crate) runs: Option<builds::Runs>,
     /// The last order for other members that was signed. The log may not have it.
     pub(crate) last_order: Option<Box<Reconfiguration>>,

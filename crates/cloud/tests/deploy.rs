@@ -13,7 +13,7 @@ use smr_cloud::{
 use smr_consensus::profile::Profile;
 use smr_node::serve::GENESIS_FILE;
 use smr_plan::{Blueprint, Description, Facts, FaultModel};
-use smr_replica::{Genesis, Version};
+use smr_replica::Genesis;
 use smr_wire::ReplicaId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -78,7 +78,6 @@ async fn a_service_comes_up_serves_survives_a_kill_and_goes_down() {
     let record = service.record().unwrap().unwrap();
     assert_eq!(record.descriptor.as_ref(), Some(&deployed.descriptor));
     let genesis = Genesis::read(std::fs::read(service.replica(0).join(GENESIS_FILE)).unwrap()).unwrap();
-    assert_eq!(genesis.version(), Version::LATEST);
     let consensus = &genesis.config.consensus;
     assert_eq!((consensus.window_slots, consensus.backlog_slots_max), (128, 128));
     let before = health(&service, &record, &provider, DEADLINE).await.unwrap();

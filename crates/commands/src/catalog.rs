@@ -78,8 +78,7 @@ impl Exposed {
     }
 }
 
-/// The catalog as JSON text. It leaves out the schemas that only other verbs use. A program without `allow`
-/// gets the bytes of release 0.3.0.
+/// The catalog as JSON text. It leaves out the schemas that only other verbs use.
 pub(crate) fn write<'a>(
     verbs: impl Iterator<Item = (&'a str, &'a Verb)>,
     streams: &[Exposed],

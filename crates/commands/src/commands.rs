@@ -123,9 +123,9 @@ impl Commands {
                 self.builds,
             )));
         }
-        let has_new_forms = marked.is_some() || (rules == Rules::Client && self.others != Others::AllPassed);
+        let has_all_forms = marked.is_some() || rules == Rules::Client;
         let command = marked.unwrap_or(command);
-        if has_new_forms && let Some((verb, object)) = self.named(command, rules) {
+        if has_all_forms && let Some((verb, object)) = self.named(command, rules) {
             rules.permit(verb)?;
             return Ok(call(verb, verb.read_named(fields(object)?, &self.schemas)?, Form::Named));
         }
@@ -136,7 +136,7 @@ impl Commands {
                 rules.permit(verb)?;
                 Ok(call(verb, verb.read_words(texts(words)?, &self.schemas)?, Form::Words))
             }
-            None if has_new_forms && first == b"help" => self.help(&texts(words)?, rules).map(Meaning::Reply),
+            None if has_all_forms && first == b"help" => self.help(&texts(words)?, rules).map(Meaning::Reply),
             None if marked.is_some() => Err(NO_SUCH_VERB.to_owned()),
             None if self.others == Others::Refused => Err(self.unknown(rules)),
             None => Ok(Meaning::Call(Call {

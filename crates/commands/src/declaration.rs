@@ -68,8 +68,6 @@ pub enum Others {
     Refused,
     /// The fallback gets it.
     Passed,
-    /// The fallback also gets `help`, and the named form without the mark, as it did in release 0.2.0.
-    AllPassed,
 }
 
 /// How many builds of the program the replicas of a service run.

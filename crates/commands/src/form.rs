@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A caller that does not know the program puts [`MARK`] before a command. Such a command reaches only a
-//! declared handler, provided that the service follows version 10.
+//! declared handler.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use smr_app::declared::MARK;

@@ -10,7 +10,6 @@ use serde::Serialize;
 use serde::de::Error as _;
 use serde_json::ser::{CompactFormatter, Formatter};
 use serde_json::{Error, Serializer, Value};
-use smr_app::host::JsonNumbers;
 use smr_app::state::VALUE_BYTES_MAX;
 
 pub(crate) use number::compare;
@@ -20,10 +19,7 @@ pub use value::Json;
 ///
 /// # Errors
 /// The text is malformed, or a number cannot be stored.
-pub fn canonical(text: &[u8], numbers: JsonNumbers) -> Result<Vec<u8>, Error> {
-    if numbers == JsonNumbers::Rounded {
-        return rewrite(text, Rounded);
-    }
+pub fn canonical(text: &[u8]) -> Result<Vec<u8>, Error> {
     if text.len() <= VALUE_BYTES_MAX
         && tokens(text).filter(|token| is_number(token)).all(number::is_short_integer)
         && let Ok(stored) = rewrite(text, CompactFormatter)
@@ -54,7 +50,7 @@ impl NumberBytes {
 }
 
 /// The numbers of a text, in their stored form. They bypass `serde_json`, which would round them. Its feature
-/// `arbitrary_precision` would apply to the whole program, and to [`Rounded`] too.
+/// `arbitrary_precision` would apply to the whole program.
 struct Exact(Vec<String>);
 
 impl Exact {
@@ -120,38 +116,20 @@ fn other_length(text: &[u8]) -> usize {
     text.len()
 }
 
-/// Writes a fraction as the fewest digits of its nearest float.
-struct Rounded;
-
-/// 2^63. An integer beyond 64 bits arrives as a rounded fraction, and storing that would change it unnoticed.
-const FRACTIONS_BELOW: f64 = 9_223_372_036_854_775_808.0;
-
-impl Formatter for Rounded {
-    fn write_f64<W: Write + ?Sized>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
-        if value.abs() >= FRACTIONS_BELOW {
-            return Err(io::Error::other("a number is too large to stay exact; store it as text"));
-        }
-        // The sum turns -0 into 0, as JavaScript writes it.
-        write!(writer, "{}", value + 0.0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn stored(text: &str, numbers: JsonNumbers) -> Option<String> {
-        canonical(text.as_bytes(), numbers).ok().map(|bytes| String::from_utf8(bytes).unwrap())
+    fn stored(text: &str) -> Option<String> {
+        canonical(text.as_bytes()).ok().map(|bytes| String::from_utf8(bytes).unwrap())
     }
 
     #[test]
     fn what_libraries_write_differently_is_stored_alike() {
         let one = r#"{"a":{"x":"é<\n","y":null},"b":[1,0,0.0000001,10000000000000000,0.1]}"#;
         let other = r#"{"b": [1.0, -0.0, 1e-07, 1.0E16, 0.1], "a": {"y": null, "x": "\u00e9\u003c\u000a"}}"#;
-        for numbers in [JsonNumbers::Rounded, JsonNumbers::Exact] {
-            assert_eq!(stored(other, numbers).unwrap(), one);
-            assert_eq!(stored(one, numbers).unwrap(), one);
-        }
+        assert_eq!(stored(other).unwrap(), one);
+        assert_eq!(stored(one).unwrap(), one);
         assert_eq!(Json::parse(other.as_bytes()).unwrap().to_string(), one);
     }
 
@@ -160,35 +138,21 @@ mod tests {
         let text = r#"{"2.0\\": 98765432109876.54, "1.0": [true, "\"1e1", -1e20, 1.000000000000000001]}"#;
         let exact =
             r#"{"1.0":[true,"\"1e1",-100000000000000000000,1.000000000000000001],"2.0\\":98765432109876.54}"#;
-        assert_eq!(stored(text, JsonNumbers::Exact).unwrap(), exact);
-    }
-
-    #[test]
-    fn slots_before_version_10_round_and_refuse_as_their_release_did() {
-        let stored = |text| stored(text, JsonNumbers::Rounded);
-        for exact in ["18446744073709551615", "-9223372036854775808", "0.30000000000000004"] {
-            assert_eq!(stored(exact).unwrap(), exact);
-        }
-        let rounded = stored("[98765432109876.54, 1.000000000000000001, 1e-400, 1125899906842624.2]");
-        assert_eq!(rounded.unwrap(), "[98765432109876.55,1,0,1125899906842624.3]");
-        for refused in ["18446744073709551617", "-9223372036854775809", "1e19"] {
-            assert_eq!(stored(refused), None);
-        }
+        assert_eq!(stored(text).unwrap(), exact);
     }
 
     #[test]
     fn malformed_text_is_refused() {
         let deep = "[".repeat(100_000);
         for text in ["NaN", "", "1 2", "[1,]", "{1:2}", "true1", "+1", ".5", "-", "\"1", "\"\\", &deep] {
-            assert_eq!(stored(text, JsonNumbers::Rounded), None, "{text:.9}");
-            assert_eq!(stored(text, JsonNumbers::Exact), None, "{text:.9}");
+            assert_eq!(stored(text), None, "{text:.9}");
         }
     }
 
     #[test]
     fn exponents_do_not_expand_beyond_the_size_of_a_value() {
         let text = format!("[{}0]", "1e4000,".repeat(1000));
-        let error = canonical(text.as_bytes(), JsonNumbers::Exact).unwrap_err();
+        let error = canonical(text.as_bytes()).unwrap_err();
         assert_eq!(error.to_string(), "its numbers take more than 1048576 bytes");
     }
 }

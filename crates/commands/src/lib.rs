@@ -7,10 +7,8 @@
 //!                                       a refusal
 //! ```
 //!
-//! The texts of this crate are replies. Replicas with other texts would disagree, so a released text changes
-//! only with a version.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
+//! The texts of this crate are replies. Replicas with other texts would disagree, and so would the replay of
+//! a stored log.
 
 mod allow;
 mod catalog;

@@ -11,8 +11,6 @@ use crate::verb::Verb;
 /// The rules by which a command is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rules<'a> {
-    /// A client's command before version 10. It has only words.
-    Words,
     /// A client's command.
     Client,
     /// A command from the web. Only verbs with `allow` exist for it.
@@ -29,7 +27,6 @@ impl Rules<'_> {
     pub fn of(ctx: &Context) -> Rules<'_> {
         match (Origin::of(ctx.place()), ctx.visitor()) {
             (Origin::Client, Some(visitor)) => Rules::Visitor(visitor),
-            (Origin::Client, None) if !ctx.has_rules_of_0_3_0() => Rules::Words,
             (Origin::Client, None) if ctx.caller().0.0 == invariants::CHECKER => Rules::Checker,
             (origin, _) => origin.into(),
         }
@@ -40,14 +37,14 @@ impl Rules<'_> {
         match self {
             Rules::Client => command.strip_prefix(MARK),
             Rules::Visitor(_) => command.strip_prefix(MARK).or(Some(command)),
-            Rules::Words | Rules::Program | Rules::Checker => None,
+            Rules::Program | Rules::Checker => None,
         }
     }
 
     /// Whether `verb` exists for the caller.
     pub(crate) fn show(self, verb: &Verb) -> bool {
         match self {
-            Rules::Words | Rules::Client => !verb.declared.is_private,
+            Rules::Client => !verb.declared.is_private,
             Rules::Visitor(_) => verb.declared.allow.is_some(),
             Rules::Program => true,
             Rules::Checker => !verb.declared.is_private || invariants::is_one(verb),

@@ -21,8 +21,6 @@
 //! - view changes: `request_timer` (entries that wait too long), [`presence`] (silent replicas),
 //!   [`absences`] (closed and silent links), [`turnaround`] (slow primaries), [`view_change_votes`] (votes
 //!   for another view).
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(
     missing_docs,

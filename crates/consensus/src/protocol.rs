@@ -116,8 +116,7 @@ pub enum EngineEvent<M> {
     Prefer(ReplicaId),
     /// The links to a peer are closed or silent. All replicas can read the message that reports this.
     Absent(ReplicaId, Absence),
-    /// From now on, the engine may send a proposal before it is on disk. The service is durable, and all its
-    /// replicas can read such a proposal.
+    /// From now on, the engine may send a proposal before it is on disk. The service is durable.
     ProposeAhead,
     /// Whether execution waits for a decision of the log on a command. Then system commands may open slots of
     /// their own, however many are open.

@@ -134,7 +134,7 @@ pub fn check_signatures(
             Some(Claim { key, statement: *statement, signature: *signature })
         };
         let claims: Option<Vec<Claim>> = votes.iter().map(claim).collect();
-        claims.is_some_and(|claims| rules.verifier.verify_certificate(&claims))
+        claims.is_some_and(|claims| rules.verifier.verify_all(&claims))
     };
     if votes.len() == needed && distinct && signed() { Ok(()) } else { Err(Refused::Certificate) }
 }

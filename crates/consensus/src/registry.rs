@@ -258,18 +258,6 @@ impl Message {
     }
 }
 
-impl Verified<Message> {
-    /// The same message. If it forwards entries, only those that `keep` accepts stay in it; `None` if none
-    /// do.
-    pub fn keep_forwarded(self, keep: impl FnMut(&Entry) -> bool) -> Option<Verified<Message>> {
-        self.rewrap(|mut message| {
-            let Some(entries) = message.forwarded() else { return Some(message) };
-            entries.retain(keep);
-            (!entries.is_empty()).then_some(message)
-        })
-    }
-}
-
 /// A replica's engine, for any protocol.
 #[derive(Clone, Debug)]
 pub struct Engine {

@@ -2,14 +2,11 @@
 //!
 //! Replicas must agree on the validity of each signature, whether they check it alone or among others. So
 //! there is one rule for both: ZIP 215 (<https://zips.z.cash/zip-0215>), without keys of small order, for
-//! which one signature holds for many messages. Earlier releases check each signature alone, by a stricter
-//! rule that no check of many can follow. It holds until all replicas know the new one
-//! ([`Verifier::verify_together`]).
+//! which one signature holds for many messages. It accepts all that the strict [`PublicKey::verify`] does.
 
 mod batch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
@@ -35,8 +32,6 @@ pub struct Verifier {
     capacity: usize,
     /// Decoded keys, because decoding takes a fifth of a verification. `None` for keys that sign nothing.
     keys: Mutex<BTreeMap<PublicKey, Option<Decoded>>>,
-    /// Whether signatures are valid by ZIP 215.
-    together: AtomicBool,
     /// Set in a simulation only.
     secret: Option<[u8; 32]>,
 }
@@ -61,8 +56,7 @@ impl Verifier {
     /// A verifier that caches up to `capacity` valid signatures, about 120 bytes each.
     #[must_use]
     pub fn new(capacity: usize) -> Verifier {
-        let (known, keys, together) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
-        Verifier { known, capacity, keys, together, secret: None }
+        Verifier { known: Mutex::default(), capacity, keys: Mutex::default(), secret: None }
     }
 
     /// A verifier for simulations, where curve arithmetic would take most of the time. A signature is a
@@ -73,25 +67,10 @@ impl Verifier {
         Verifier { secret: Some(secret), ..Verifier::new(0) }
     }
 
-    /// Uses the rule for many signatures from now on, since all replicas know it.
-    pub fn verify_together(&self) {
-        self.together.store(true, Ordering::Relaxed);
-    }
-
     /// Whether `signature` is a signature of `key` over `statement`. False for invalid keys.
     #[must_use]
     pub fn verify(&self, key: &PublicKey, statement: &Digest, signature: &Signature) -> bool {
         self.verify_all(&[Claim { key: *key, statement: *statement, signature: *signature }])
-    }
-
-    /// As [`Verifier::verify_all`], for signatures that a quorum has accepted already: by the rule for many,
-    /// also where the stricter one still holds for new signatures.
-    #[must_use]
-    pub fn verify_certificate(&self, claims: &[Claim]) -> bool {
-        if self.secret.is_some() || self.together.load(Ordering::Relaxed) {
-            return self.verify_all(claims);
-        }
-        self.are_valid(&claims.iter().map(|claim| (claim, memo(claim))).collect::<Vec<_>>())
     }
 
     /// Whether all of these signatures are valid. For 64 of them, each takes about a third of the time that
@@ -107,11 +86,7 @@ impl Verifier {
             let known = self.lock();
             claims.iter().zip(memos).filter(|(_, memo)| !known.good.contains(memo)).collect()
         };
-        let is_good = if self.together.load(Ordering::Relaxed) {
-            self.are_valid(&new)
-        } else {
-            new.iter().all(|(claim, _)| claim.key.verify(&claim.statement, &claim.signature))
-        };
+        let is_good = self.are_valid(&new);
         if is_good {
             new.into_iter().for_each(|(_, memo)| self.remember(memo));
         }
@@ -176,7 +151,7 @@ impl Verifier {
 impl IdentityKey {
     /// The same key for a simulation, where it signs for `verifier`; see [`Verifier::simulated`].
     #[must_use]
-    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
+    #[expect(clippy::needless_pass_by_value, reason = "callers hold the verifier in an `Arc`")]
     pub fn known_to(mut self, verifier: Arc<Verifier>) -> IdentityKey {
         self.secret = verifier.secret;
         self
@@ -238,17 +213,11 @@ mod tests {
 
     #[test]
     fn one_wrong_signature_among_many_is_noticed() {
-        for is_together in [false, true] {
-            let verifier = Verifier::new(100);
-            if is_together {
-                verifier.verify_together();
-            }
-            let mut claims = claims(20);
-            claims[7].signature.0[3] ^= 1;
-            assert!(!verifier.verify_all(&claims));
-            claims[7].signature.0[3] ^= 1;
-            assert!(verifier.verify_all(&claims) && verifier.verify_all(&[]));
-        }
+        let (verifier, mut claims) = (Verifier::new(100), claims(20));
+        claims[7].signature.0[3] ^= 1;
+        assert!(!verifier.verify_all(&claims));
+        claims[7].signature.0[3] ^= 1;
+        assert!(verifier.verify_all(&claims) && verifier.verify_all(&[]));
     }
 
     #[test]
@@ -259,10 +228,10 @@ mod tests {
             let Claim { key, statement, signature } = &mut claim;
             let mut bytes = key.0.iter_mut().chain(&mut statement.0).chain(&mut signature.0);
             *bytes.nth(bit / 8).unwrap() ^= 1 << (bit % 8);
-            assert!(!verifier.verify_certificate(&[claim]), "{bit}");
-            assert!(!verifier.verify_certificate(&[good[0], claim, good[1]]), "{bit}");
+            assert!(!verifier.verify_all(&[claim]), "{bit}");
+            assert!(!verifier.verify_all(&[good[0], claim, good[1]]), "{bit}");
         }
-        assert!(verifier.verify_certificate(&[good[0], good[0], good[1]]));
+        assert!(verifier.verify_all(&[good[0], good[0], good[1]]));
     }
 
     #[test]
@@ -272,14 +241,14 @@ mod tests {
         for (claim, other) in swapped.iter_mut().zip(good.iter().rev()) {
             claim.signature.0[32..].copy_from_slice(&other.signature.0[32..]);
         }
-        assert!(!verifier.verify_certificate(&swapped));
+        assert!(!verifier.verify_all(&swapped));
         // Adds the order of the group, which is -1 with a carry of 1.
         let (mut unreduced, mut carry) = (good, 1);
         let minus_one = (-curve25519_dalek::Scalar::ONE).to_bytes();
         for (byte, added) in unreduced[0].signature.0[32..].iter_mut().zip(minus_one) {
             [*byte, carry] = (u16::from(*byte) + u16::from(added) + u16::from(carry)).to_le_bytes();
         }
-        assert!(!verifier.verify_certificate(&unreduced) && !verifier.verify_certificate(&unreduced[..1]));
+        assert!(!verifier.verify_all(&unreduced) && !verifier.verify_all(&unreduced[..1]));
     }
 
     /// All signatures of small order: an encoding of each such point as the key and as the first half of the
@@ -287,7 +256,6 @@ mod tests {
     #[test]
     fn a_key_of_small_order_signs_nothing_alone_or_among_others() {
         let verifier = Verifier::new(0);
-        verifier.verify_together();
         let mut neutral = [0; 32];
         neutral[0] = 1;
         for key in [[0; 32], neutral] {
@@ -302,9 +270,9 @@ mod tests {
         }
     }
 
-    /// A point of small order added to the first half of a signature: the stricter rule refuses it.
+    /// A point of small order added to the first half of a signature: the strict rule refuses it.
     #[test]
-    fn both_ways_agree_on_a_signature_that_the_earlier_rule_refuses() {
+    fn both_ways_agree_on_a_signature_that_the_strict_rule_refuses() {
         use curve25519_dalek::{constants, scalar::Scalar};
         use sha2::{Digest as _, Sha512};
         let secret = Scalar::from(12_345u64);
@@ -318,9 +286,8 @@ mod tests {
         signature[..32].copy_from_slice(&first);
         signature[32..].copy_from_slice(&second.to_bytes());
         let claim = Claim { key: PublicKey(key), statement: message, signature: Signature(signature) };
-        assert!(!Verifier::new(0).verify_all(&[claim]), "by the earlier rule");
+        assert!(!claim.key.verify(&claim.statement, &claim.signature), "by the strict rule");
         let verifier = Verifier::new(0);
-        verifier.verify_together();
         assert!(verifier.verify_all(&[claim]));
         assert!(verifier.verify_all(&[&claims(5)[..], &[claim]].concat()));
     }

@@ -2,8 +2,6 @@
 //!
 //! Begin at [`Engine::connect`]. An engine gets an image from a [`Recipe`] and runs it as a [`Container`].
 //! What is made here carries labels, and nothing else is ever stopped or removed.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -37,7 +37,7 @@ pub(crate) async fn answer(store: &Store, request: AlarmRequest) -> Result<Alarm
             (Action::Activate, Some(alarm)) => {
                 (vec![shown(alarm)], store.call::<bool>(Command::Upkeep(Upkeep::Activate(alarm))).await?.1)
             }
-            (Action::Deactivate, Some(alarm)) if store.is_upgraded().await? => {
+            (Action::Deactivate, Some(alarm)) => {
                 let (was_active, revision) =
                     store.call::<bool>(Command::Upkeep(Upkeep::Disarm(alarm))).await?;
                 (Vec::from_iter(was_active.then(|| shown(alarm))), revision)

@@ -124,9 +124,6 @@ pub(crate) async fn admit_watcher(
 /// All users and roles, as they were at one moment.
 pub(crate) async fn accounts(store: &Store) -> Result<Accounts, Status> {
     const ATTEMPTS_MAX: usize = 16;
-    if !store.is_upgraded().await? {
-        return Ok(Accounts::default());
-    }
     for _ in 0..ATTEMPTS_MAX {
         let (status, _) = call(store, Auth::Status).await?;
         let accounts = Accounts { status, users: users(store).await?.0, roles: roles(store).await?.0 };
@@ -146,7 +143,7 @@ impl Store {
         self.call(Command::Revision).await.map(|((), _)| ())
     }
 
-    /// Only a store without authentication answers an anonymous caller. That includes one of release 0.3.0.
+    /// Only a store without authentication answers an anonymous caller.
     async fn demand(&self, right: Auth) -> Result<Answer<()>, Status> {
         let answer = self.as_caller(Caller::Anonymous).ask(Command::Revision).await?;
         if matches!(answer.result, Err(Refusal::Denied(_))) {
@@ -158,20 +155,13 @@ impl Store {
 }
 
 async fn status(store: &Store) -> Result<pb::AuthStatusResponse, Status> {
-    let (AuthStatus { is_enabled, changes }, header) = if store.is_upgraded().await? {
-        call(store, Auth::Status).await?
-    } else {
-        (AuthStatus::default(), store.header(store.revision()))
-    };
+    let (AuthStatus { is_enabled, changes }, header) = call(store, Auth::Status).await?;
     Ok(pb::AuthStatusResponse { header, enabled: is_enabled, auth_revision: changes.wrapping_add(1) })
 }
 
 /// A wrong password takes no slot, and leaves no trace in the log.
 async fn log_in(store: &Store, request: pb::AuthenticateRequest) -> Result<pb::AuthenticateResponse, Status> {
     let pb::AuthenticateRequest { name, password } = request;
-    if !store.is_upgraded().await? {
-        return Err(failure::denied(Denial::NotEnabled));
-    }
     if name.len() > NAME_BYTES_MAX {
         return Err(failure::too_large());
     }

@@ -64,10 +64,6 @@ pub(crate) fn unimplemented(what: &str) -> Status {
     ))
 }
 
-pub(crate) fn needs_upgrade() -> Status {
-    Status::unimplemented("this call needs a service whose replicas are all upgraded to SMRCloud 0.4.0")
-}
-
 pub(crate) fn other_application() -> Status {
     Status::failed_precondition("the service does not answer as one with `builtin = \"etcd\"`")
 }

@@ -181,13 +181,8 @@ async fn catch_up(store: &Store, ring: &watch::Sender<Ring>, last: i64) -> Optio
     }
 }
 
-/// A service that is not upgraded writes all tombstones at once, and they pass through the ring.
 async fn survey(store: &Store, from: Point) -> Result<Batch, Missing> {
-    if store.is_upgraded().await? {
-        page::<Survey>(store, Command::Survey, from).await
-    } else {
-        page::<Changes>(store, Command::Changes, from).await
-    }
+    page::<Survey>(store, Command::Survey, from).await
 }
 
 /// It ends after `from`. A cache keeps no failure, and all its readers share the pause.

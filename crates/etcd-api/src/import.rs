@@ -65,8 +65,6 @@ pub enum Aftermath {
     Unchanged,
     /// It serves no client, and the import can continue.
     Resumable,
-    /// It serves no client, and its release keeps no position.
-    Unusable,
 }
 
 /// Fills a store that was never used, or continues to. It is closed until it has all keys.
@@ -90,7 +88,7 @@ async fn copy(
     aftermath: &mut Aftermath,
     mut on_progress: impl FnMut(Imported),
 ) -> Result<Imported, String> {
-    let mut target = Target::new(store).await?;
+    let mut target = Target::new(store);
     let open = target.progress().await?.filter(|it| it.position.is_some()).map(|it| it.origin);
     if open.is_some() {
         *aftermath = Aftermath::Resumable;
@@ -100,10 +98,10 @@ async fn copy(
         return Err(format!("the import began with another source, of {keys} keys at revision {revision}"));
     }
     let Metadata { leases, accounts, .. } = source.metadata().await?;
-    target.check(&accounts)?;
+    Target::check(&accounts)?;
     let begun = target.begin(origin).await;
     if begun.as_ref().err().is_none_or(|status| status.code() == Code::Unavailable) {
-        *aftermath = if target.is_upgraded { Aftermath::Resumable } else { Aftermath::Unusable };
+        *aftermath = Aftermath::Resumable;
     }
     begun.map_err(refused)?;
     let first = Progress { origin, position: Some(Position::default()), leases: 0 };
@@ -128,7 +126,7 @@ async fn copy(
         target.add_keys(entries, &position).await?;
     }
     target.add_accounts(accounts).await?;
-    Ok(Imported { leases: target.end(origin).await?, ..done })
+    Ok(Imported { leases: target.end().await?, ..done })
 }
 
 impl Source {

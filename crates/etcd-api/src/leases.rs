@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tonic::Status;
 
 use crate::failure;
-use crate::store::{Answer, RENEWALS_MAX, Store};
+use crate::store::{Answer, Store};
 
 /// Most leases of a stream that wait for their renewal. Further requests are not read.
 const WAITING_MAX: usize = 1 << 16;
@@ -154,11 +154,9 @@ fn begin<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> J
 /// Each lease of `batch` has the number of its requests.
 async fn renew(store: Arc<Store>, batch: Vec<(i64, usize)>) -> Result<Vec<Renewed>, Status> {
     let ids = Vec::from_iter(batch.iter().map(|it| it.0));
-    let responses = if ids.len() > 1 && store.is_upgraded().await? {
-        renew_all(&store, ids).await?
-    } else {
-        let each = stream::iter(ids).map(|id| renew_one(&store, id));
-        each.buffered(RENEWALS_MAX / BATCHES_MAX).try_collect().await?
+    let responses = match ids[..] {
+        [id] => vec![renew_one(&store, id).await?],
+        _ => renew_all(&store, ids).await?,
     };
     Ok(responses.iter().zip(batch).map(|(it, (_, count))| (it.encode_to_vec().into(), count)).collect())
 }

@@ -14,8 +14,6 @@
 //! `members` lists the gateways, as `membership` decides. `holds` keep the history for long readers.
 //! `check` refuses requests as etcd does, and `failure` has its error texts.
 //! `snapshot` writes the file of an etcd, by `schema` and `bolt`. `import` copies one, or a running etcd.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod alarms;
 mod api;
@@ -57,7 +55,6 @@ mod schema;
 mod silence;
 mod snapshot;
 mod store;
-mod upgrade;
 mod watch;
 mod watchers;
 

@@ -76,9 +76,6 @@ pub(crate) async fn leave(store: &Store) {
 /// Updates the membership. Returns the activated alarms and the revision, which the same reply has.
 pub(crate) async fn refresh(store: &Store) -> Result<(Vec<Alarm>, i64), Status> {
     let store = store.as_gateway();
-    if !store.is_upgraded().await? {
-        return Ok((Vec::new(), store.call::<()>(Command::Revision).await?.1));
-    }
     let (Overview { members, alarms }, revision) = store.call(Command::Upkeep(Upkeep::Overview)).await?;
     store.membership.note(members);
     Ok((alarms, revision))

@@ -1,5 +1,5 @@
-//! Reads a range in parts that need no slot. The log reads it for a service that is not upgraded yet, and
-//! where a key has changed thousands of times since the revision.
+//! Reads a range in parts that need no slot. The log reads it where a key has changed thousands of times
+//! since the revision.
 
 use smr_etcd_store::{Command, Entry, Listing, Page, Point, Range, Scanned, Span};
 use tonic::Status;
@@ -9,7 +9,6 @@ use crate::store::Store;
 /// The first entries and the count of all, with the revision of the store.
 pub(crate) async fn first(store: &Store, range: &Range) -> Result<(Listing, i64), Status> {
     if !range.is_lookup()
-        && store.is_upgraded().await?
         && let Some(counted) = Box::pin(count(store, range)).await?
     {
         return Ok(counted);
@@ -23,10 +22,7 @@ pub(crate) async fn rest(
     range: &Range,
     at: Point,
 ) -> Result<(Vec<Entry>, Option<Vec<u8>>), Status> {
-    if store.is_upgraded().await.unwrap_or(false)
-        && let Some(Scanned { listing, next }) =
-            store.fetch(Command::List { range: range.clone(), at }).await?
-    {
+    if let Some(Scanned { listing, next }) = store.fetch(Command::List { range: range.clone(), at }).await? {
         return Ok((listing.entries.items, next));
     }
     let listing: Listing = store.fetch(Command::Rest { range: range.clone(), at }).await?;

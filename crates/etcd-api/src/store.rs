@@ -6,7 +6,7 @@ mod stale;
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use borsh::BorshDeserialize;
@@ -27,7 +27,6 @@ use crate::failure;
 use crate::kept_lists::KeptLists;
 use crate::membership::Membership;
 use crate::silence::Activity;
-use crate::upgrade::Upgrade;
 
 /// What an upload needs besides its piece, in bytes.
 const UPLOAD_BYTES: usize = 64;
@@ -42,7 +41,7 @@ const DELETING_PAUSE: Duration = Duration::from_millis(200);
 const FETCHES_MAX: usize = 8;
 
 /// Most renewals of leases in progress. They fill one of the four sessions that all commands share.
-pub(crate) const RENEWALS_MAX: usize = SESSION_WINDOW_MAX as usize;
+const RENEWALS_MAX: usize = SESSION_WINDOW_MAX as usize;
 
 /// The service, as one caller may use it.
 #[derive(Clone)]
@@ -73,13 +72,10 @@ pub(crate) struct Shared {
     /// The number of replies and pushes.
     answers: AtomicU64,
     pub(crate) renewals: Semaphore,
-    upgrade: Upgrade,
     pub(crate) lists: KeptLists,
     stall: Stall,
     lookups: Bundler,
     writes: Bundler,
-    /// Whether the service has ever asked for a caller. Until then, commands keep the form of release 0.3.0.
-    wants_callers: AtomicBool,
 }
 
 /// A [`Reply`] with the type of its result.
@@ -105,12 +101,10 @@ impl Store {
             revision: AtomicI64::new(0),
             answers: AtomicU64::new(0),
             renewals: Semaphore::new(RENEWALS_MAX),
-            upgrade: Upgrade::default(),
             lists: KeptLists::default(),
             stall: Stall::default(),
             lookups: Bundler::of(Bundle::Lookups),
             writes: Bundler::of(Bundle::Writes),
-            wants_callers: AtomicBool::new(false),
         };
         Store { shared: Arc::new(shared), caller: Caller::Gateway, accepts_stale: false }
     }
@@ -165,25 +159,6 @@ impl Store {
         if self.trusts_replicas() { 0 } else { u32::try_from(2 * SKEW_MAX_MS).expect("seconds") }
     }
 
-    /// Whether the service takes the commands of release 0.4.0.
-    pub(crate) async fn is_upgraded(&self) -> Result<bool, Status> {
-        let ask = async {
-            let question = Command::Upgraded.encode();
-            let exchange = Box::pin(self.exchange(Lane::OfVerb, &question, true));
-            let reply = if self.accepts_stale {
-                // Only an upgraded service answers any stale read.
-                Box::pin(stale::read(self, &Command::Revision.encode(), exchange)).await
-            } else {
-                exchange.await
-            };
-            match reply {
-                Err(refusal) if refusal.code() == tonic::Code::FailedPrecondition => Ok(false),
-                other => other.map(|_| true),
-            }
-        };
-        self.upgrade.is_done(ask).await
-    }
-
     /// The result of a command, and the revision after it.
     pub(crate) async fn call<T: BorshDeserialize>(&self, command: Command) -> Result<(T, i64), Status> {
         let Answer { revision, result, .. } = self.ask(command).await?;
@@ -193,9 +168,6 @@ impl Store {
     pub(crate) async fn ask<T: BorshDeserialize>(&self, command: Command) -> Result<Answer<T>, Status> {
         let (bytes, way) = (command.encode(), Way::of(&command));
         drop(command);
-        if Command::needs_upgrade(&bytes) && !self.is_upgraded().await? {
-            return Err(failure::needs_upgrade());
-        }
         let (is_whole, end) =
             (self.gateway.takes(bytes.len() + self.caller_bytes()).await, Instant::now() + DEADLINE);
         let Reply { revision, compacted, result } = loop {
@@ -270,22 +242,16 @@ impl Store {
         self.send_as_caller(way, bytes).await
     }
 
-    /// A denial has no effect, so the command runs again if it only lacked its caller or a refreshed token.
+    /// A denial has no effect, so the command runs again if it only lacked a refreshed token.
     async fn send_as_caller(&self, way: Way, bytes: &[u8]) -> Result<Reply, Status> {
-        let (has_caller, mut is_refreshed) = (self.caller != Caller::Anonymous, false);
+        let named = (self.caller != Caller::Anonymous).then(|| Command::with_caller(bytes, &self.caller));
+        let (sent, mut is_refreshed) = (named.as_deref().unwrap_or(bytes), false);
         loop {
-            let names_caller =
-                has_caller && (self.wants_callers.load(Relaxed) || Command::needs_upgrade(bytes));
-            let named = names_caller.then(|| Command::with_caller(bytes, &self.caller));
-            let sent = named.as_deref().unwrap_or(bytes);
             let reply = match way.bundle {
                 Some(kind) => self.exchange_in(kind, sent).await?,
                 None => Box::pin(self.exchange(way.lane, sent, way.only_reads)).await?,
             };
             match (&reply.result, &self.caller) {
-                (Err(Refusal::Denied(_)), _) if has_caller && !names_caller => {
-                    self.wants_callers.store(true, Relaxed);
-                }
                 (Err(Refusal::Denied(Denial::IdleToken)), Caller::Token(digest)) if !is_refreshed => {
                     let refresh = Command::Auth(Auth::Refresh(*digest)).encode();
                     Box::pin(self.exchange(

@@ -13,7 +13,6 @@ pub(crate) const ROOT: &str = "root";
 
 /// The party for which a gateway sends a command. It matters only while authentication is enabled.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Caller {
     /// That of a command that names none.
     Anonymous,
@@ -29,7 +28,6 @@ pub enum Caller {
 
 /// A command about users and roles. Its result is named here, or else `()`.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Auth {
     /// Gives the [`AuthStatus`].
     Status,
@@ -86,7 +84,6 @@ impl Auth {
 
 /// A change of a [`User`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum UserChange {
     /// With its [`User::hash`].
     Add(Option<Vec<u8>>),
@@ -102,7 +99,6 @@ pub enum UserChange {
 
 /// A change of a [`Role`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum RoleChange {
     /// Without permissions.
     Add,
@@ -175,7 +171,6 @@ impl Permission {
 
 /// A refusal that concerns the caller, a user or a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Denial {
     /// The caller is anonymous, or a new user has no name.
     NoUserName,

@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app_core::Behaviour;
 
 use crate::auth::{Auth, Caller};
 use crate::reply::{Entry, Origin, Point, Position};
@@ -16,15 +15,11 @@ const VERB: &[u8] = b"etcd ";
 /// Most steps of a transaction in a bundle, and most comparisons of each.
 const BUNDLED_STEPS_MAX: usize = 8;
 
-/// The tag of [`Command::Upgraded`].
-const FIRST_OF_0_4_0: u8 = 22;
-
 /// In place of a tag: a [`Caller`] follows, and then the command.
 const WITH_CALLER: u8 = u8::MAX;
 
 /// Its [`Reply`](super::Reply) has the result that is named here, or else `()`.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Command {
     /// Does nothing. Each reply has the revision.
     Revision,
@@ -107,8 +102,7 @@ pub enum Command {
     Expire(i64),
     /// A timer: advances the clock of the leases.
     Tick,
-    /// Does nothing, through the log. A service refuses this command and all below in text, until it behaves
-    /// by release 0.4.0.
+    /// Does nothing, through the log. A gateway may ask with it whether the service knows the commands below.
     Upgraded,
     /// Counts the keys of a range, and lists some. Gives an `Option` of [`Scanned`](super::Scanned).
     Count {
@@ -153,7 +147,6 @@ pub enum Command {
 
 /// A kind of commands that may be sent as one. Rights and the quota treat all of a kind alike.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Bundle {
     /// Reads of one key at the current revision.
     Lookups,
@@ -170,7 +163,7 @@ impl Command {
         bytes
     }
 
-    /// Adds a caller to the result of [`Command::encode`]. Release 0.3.0 does not know this form.
+    /// Adds a caller to the result of [`Command::encode`].
     #[must_use]
     pub fn with_caller(bytes: &[u8], caller: &Caller) -> Vec<u8> {
         let command = bytes.strip_prefix(VERB).unwrap_or_default();
@@ -189,16 +182,6 @@ impl Command {
         let all = bytes.strip_prefix(VERB)?;
         let Some(mut rest) = all.strip_prefix(&[WITH_CALLER]) else { return Some((Caller::Anonymous, all)) };
         Some((Caller::deserialize(&mut rest).ok()?, rest))
-    }
-
-    pub(crate) fn decode_under(bytes: &[u8], behaviour: Behaviour) -> Option<Command> {
-        Command::decode(bytes).filter(|_| behaviour >= Behaviour::V0_4_0 || !Command::needs_upgrade(bytes))
-    }
-
-    /// Whether release 0.3.0 does not know this encoded command; see [`Command::Upgraded`].
-    #[must_use]
-    pub fn needs_upgrade(bytes: &[u8]) -> bool {
-        bytes.get(VERB.len()).is_some_and(|tag| *tag >= FIRST_OF_0_4_0)
     }
 
     /// The kind of bundle that it may join.
@@ -268,7 +251,6 @@ impl Command {
 
 /// A step of an import that continues after an interruption. Each may be repeated, and may come late.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Transfer {
     /// Gives an `Option` of [`Progress`](super::Progress). It has none from the first write of a client on.
     Progress,
@@ -286,7 +268,6 @@ pub enum Transfer {
 
 /// A step of a transaction. Branches are jumps, and all conditions see the state before the transaction.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Op {
     /// Skips so many steps unless all comparisons hold.
     If(Vec<Compare>, u32),
@@ -368,7 +349,6 @@ impl Compare {
 
 /// A field of an [`Entry`], with the operand of a comparison.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Target {
     /// [`Entry::version`].
     Version(i64),

@@ -3,8 +3,6 @@
 //! A long reader delays the pending sweep by holds. The end of that sweep is fixed and compacted, so no later
 //! reader needs to delay it further.
 
-use smr_app_core::Behaviour;
-
 use crate::command::Command;
 use crate::history::Change;
 use crate::reply::{Entry, Point, Refusal};
@@ -65,13 +63,11 @@ impl Step<'_> {
         (self.head.kept, self.head.extension.held_since) = (self.head.kept.max(end), None);
         let history = self.history().await;
         let changes = history.changes.range(self.head.swept..Point::before(end + 1)).take(STEP_CHANGES);
-        let (mut bytes, counts_bytes) = (0, self.ctx.behaviour() >= Behaviour::V0_4_0);
+        let mut bytes = 0;
         let changes = changes.take_while(|(_, change)| {
             let has_room = bytes < STEP_BYTES;
-            if counts_bytes {
-                let previous = history.chain(change.previous).next();
-                bytes += smr_wire::encoded_len(change) + previous.map_or(0, |it| stored_bytes(&it.entry));
-            }
+            let previous = history.chain(change.previous).next();
+            bytes += smr_wire::encoded_len(change) + previous.map_or(0, |it| stored_bytes(&it.entry));
             has_room
         });
         // A watcher may still begin at the revision `end`, so its deletions stay until the next sweep.

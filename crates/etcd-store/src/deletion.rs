@@ -4,8 +4,6 @@
 //! that they find, so it is complete for them at once. A timer then writes the tombstones in steps, between
 //! the commands of clients. The history ends up as if one command had written them all.
 
-use smr_app_core::Behaviour;
-
 use crate::Step;
 use crate::command::{Command, Range};
 use crate::history::{Change, Deletion, History, Latest};
@@ -139,21 +137,20 @@ impl Step<'_> {
 
     /// Forgets the deletions before a revision whose history is swept.
     pub(crate) async fn forget_deletions(&self, revision: i64) {
-        if self.ctx.behaviour() >= Behaviour::V0_4_0 {
-            let points = Vec::from_iter(
-                self.etcd.deletions.range(..Point::before(revision)).await.iter().map(|it| it.0),
-            );
-            for point in points {
-                self.etcd.deletions.remove(&point).await;
-            }
+        let points =
+            Vec::from_iter(self.etcd.deletions.range(..Point::before(revision)).await.iter().map(|it| it.0));
+        for point in points {
+            self.etcd.deletions.remove(&point).await;
         }
     }
 
     async fn is_large(&self, count: usize) -> bool {
+        #[cfg(test)]
+        if self.etcd.deletes_at_once {
+            return false;
+        }
         let overflows = count > FEW_KEYS && self.changed as usize + count > STEP_KEYS;
-        overflows
-            && self.ctx.behaviour() >= Behaviour::V0_4_0
-            && (count > STEP_KEYS || !self.has_backlog().await)
+        overflows && (count > STEP_KEYS || !self.has_backlog().await)
     }
 
     async fn delete_each(&mut self, keys: Vec<Vec<u8>>) {

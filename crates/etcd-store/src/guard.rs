@@ -101,7 +101,7 @@ struct Rights<'a> {
 impl Rights<'_> {
     fn check(&self, command: &Command) -> Result<(), Denial> {
         match command {
-            // The timers of release 0.3.0 name no caller.
+            // The timers with these commands name no caller.
             Command::Abandon { .. } | Command::Sweep | Command::Expire(_) | Command::Tick => Ok(()),
             Command::Upgraded | Command::Auth(Auth::Status) => Ok(()),
             Command::Auth(Auth::RolesOf(user)) if *user == self.name => Ok(()),

@@ -63,7 +63,7 @@ impl Head {
     }
 }
 
-/// The fields that release 0.3.0 lacks. They take no bytes until one is used.
+/// The fields that most stores never use. They take no bytes until one is used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Extension {
     /// The first [deletion](crate::deletion) that is pending. All later ones are too.

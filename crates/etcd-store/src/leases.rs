@@ -5,11 +5,9 @@
 //! does an outage here. It does so once between two renewals by the holder, so that a primary that keeps
 //! stalling cannot keep a lease for ever.
 //!
-//! From release 0.4.0 on, a lease has a timer only for its last tick, and a [deadline](crate::deadlines)
-//! before that.
+//! A lease has a timer only for its last tick, and a [deadline](crate::deadlines) before that.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app_core::Behaviour;
 use smr_wire::Timestamp;
 
 use crate::command::{Command, Terms};
@@ -137,9 +135,7 @@ impl Step<'_> {
         }
         self.etcd.leases.remove(&id).await;
         self.ctx.cancel_timer(&timer_of(id)).await.expect("the same name was set");
-        if self.has_deadlines() {
-            self.etcd.deadlines.set(id, None).await;
-        }
+        self.etcd.deadlines.set(id, None).await;
         self.delete_attached(id).await;
         Ok(())
     }
@@ -158,7 +154,7 @@ impl Step<'_> {
     pub(crate) async fn tick(&mut self) {
         if self.is_time_set_back() {
             self.head.clock.seen = self.ctx.now();
-            // Timers of earlier releases have not moved with the time.
+            // A stored timer that lacks the time at which it was set has not moved with the time.
             let leases = Vec::from_iter(self.etcd.leases.view().await.iter());
             for (_, lease) in leases {
                 self.keep(lease).await;
@@ -166,7 +162,7 @@ impl Step<'_> {
         }
         self.clock();
         if self.has_leases().await {
-            let is_behind = self.has_deadlines() && self.check_deadlines().await == TICK_LEASES;
+            let is_behind = self.check_deadlines().await == TICK_LEASES;
             self.after("tick", if is_behind { 0 } else { TICK_MS }, &Command::Tick).await;
         }
     }
@@ -205,9 +201,7 @@ impl Step<'_> {
 
     async fn keep(&self, lease: Lease) {
         self.etcd.leases.insert(&lease.terms.id, &lease).await;
-        if self.has_deadlines() {
-            self.etcd.deadlines.lock().await;
-        }
+        self.etcd.deadlines.lock().await;
         self.plan_expiry(lease).await;
     }
 
@@ -224,20 +218,14 @@ impl Step<'_> {
     async fn plan_expiry(&self, lease: Lease) {
         let (id, left_ms) = (lease.terms.id, lease.left_ms(self.head.clock));
         let is_far = left_ms > TICK_MS;
-        if self.has_deadlines() {
-            self.etcd.deadlines.set(id, is_far.then_some(self.head.clock.now_ms + left_ms)).await;
-        }
-        if !(is_far && self.has_deadlines()) {
+        self.etcd.deadlines.set(id, is_far.then_some(self.head.clock.now_ms + left_ms)).await;
+        if !is_far {
             self.after(&timer_of(id), left_ms, &Command::Expire(id)).await;
         }
     }
 
-    fn has_deadlines(&self) -> bool {
-        self.ctx.behaviour() >= Behaviour::V0_4_0
-    }
-
     fn is_time_set_back(&self) -> bool {
-        self.ctx.behaviour() >= Behaviour::V0_4_0 && self.head.clock.seen.since(self.ctx.now()) > GAP_MS_MAX
+        self.head.clock.seen.since(self.ctx.now()) > GAP_MS_MAX
     }
 
     fn clock(&mut self) -> Clock {

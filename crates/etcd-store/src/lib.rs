@@ -13,8 +13,6 @@
 //! the history. A compaction therefore deletes nothing for some seconds.
 //!
 //! A [`Refusal`] is an ordinary reply and undoes nothing, so each command checks before its first write.
-//!
-//! **Internal to SMRCloud** as the crate `smr-etcd-store`, and stable as `builtin::etcd` of `smr-app`.
 
 mod accounts;
 mod auth;
@@ -120,6 +118,9 @@ pub struct Etcd {
     /// By their digests.
     tokens: Table<[u8; 32], tokens::Token>,
     tokens_max: u64,
+    /// Makes it the model of a store with pending deletions.
+    #[cfg(test)]
+    deletes_at_once: bool,
     import: Table<(), Progress>,
     revisions: Stream<str>,
     cluster: Cluster,
@@ -142,6 +143,8 @@ impl Default for Etcd {
             roles: state.optional_table("roles"),
             tokens: state.optional_table("tokens"),
             tokens_max: tokens::TOKENS_MAX,
+            #[cfg(test)]
+            deletes_at_once: false,
             import: state.optional_table("import"),
             revisions: state.stream(STREAM, StreamOptions::new().readable().bytes_max(1 << 20)),
             cluster: Cluster::new(&mut state),
@@ -178,7 +181,7 @@ impl Etcd {
 impl Application for Etcd {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         let caller = Command::caller(command);
-        let Some(command) = Command::decode_under(command, ctx.behaviour()) else {
+        let Some(command) = Command::decode(command) else {
             return MALFORMED.to_vec();
         };
         let head = self.head.get().await;
@@ -207,10 +210,6 @@ impl Application for Etcd {
 
     fn only_reads(&self, command: &[u8]) -> bool {
         Command::decode(command).is_none_or(|command| command.only_reads())
-    }
-
-    fn only_reads_in(&self, ctx: &Context, command: &[u8]) -> bool {
-        Command::decode_under(command, ctx.behaviour()).is_none_or(|command| command.only_reads())
     }
 
     fn frees_space(&self, command: &[u8]) -> bool {
@@ -372,11 +371,12 @@ impl Step<'_> {
 
     async fn after(&self, name: &str, delay_ms: u64, command: &Command) {
         let mut bytes = command.encode();
-        if Command::needs_upgrade(&bytes) {
+        // The other timers pass the guard without a caller.
+        if !matches!(command, Command::Abandon { .. } | Command::Sweep | Command::Expire(_) | Command::Tick) {
             bytes = Command::with_caller(&bytes, &Caller::Gateway);
         }
         let timer = self.ctx.set_timer(name, delay_ms, bytes).await;
-        timer.expect("names and commands are short, and no earlier release had this application");
+        timer.expect("names and commands are short");
     }
 
     fn end_revision(&mut self) {

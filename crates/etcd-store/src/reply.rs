@@ -21,7 +21,6 @@ pub struct Reply {
 
 /// The reason why a command has had no effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Refusal {
     /// The revision is compacted.
     Compacted,

@@ -13,10 +13,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
 use borsh::BorshDeserialize;
-use smr_app_core::Behaviour;
 use smr_app_core::host::timers::{TimerAction, TimerChange};
 use smr_app_core::host::{
-    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, Rulings, SlotRules, SlotWork, Strategy,
+    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
 };
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Seeded, preset};
@@ -31,7 +30,6 @@ struct Store {
     time: Timestamp,
     rules: SlotRules,
     has_timers: bool,
-    rulings: Rulings,
     /// Of the last operation of the host.
     polls: std::cell::Cell<u64>,
 }
@@ -50,9 +48,8 @@ impl Store {
             events,
             slot: Slot(0),
             time: Timestamp(1_000_000),
-            rules: SlotRules::of(Behaviour::LATEST),
+            rules: SlotRules::default(),
             has_timers: true,
-            rulings: Rulings::default(),
             polls: 0.into(),
         }
     }
@@ -65,12 +62,9 @@ impl Store {
     fn execute(&mut self, command: Vec<u8>) -> Vec<u8> {
         self.slot = self.slot.plus(1);
         let commands = vec![HostCommand { caller: ClientId(PublicKey([7; 32])), command }];
-        let (slot, time, seed, rulings) = (self.slot, self.time, Digest::default(), self.rulings.clone());
+        let (slot, time, seed, rules) = (self.slot, self.time, Digest::default(), self.rules.clone());
         self.host
-            .execute_under(
-                SlotWork { slot, time, seed, commands, timers: self.has_timers, fill: true, rulings },
-                self.rules.clone(),
-            )
+            .execute(SlotWork { slot, time, seed, commands, timers: self.has_timers, fill: true, rules })
             .unwrap();
         let HostEvent::Executed { mut outcomes, .. } = self.run() else { panic!("not executed") };
         let Some(Some(CommandOutcome::Answer(reply))) = outcomes.pop() else { panic!("a fault") };

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use smr_app_core::Behaviour;
-
 use crate::command::{Compare, Op, Put, Target};
 use crate::history::{Change, Latest};
 use crate::reply::{Entry, Event, Executed, Listing, Page, Point, Refusal};
@@ -149,7 +147,7 @@ impl Step<'_> {
     pub(crate) async fn change(&mut self, entry: Entry, last: Option<Point>, previous: Option<Entry>) {
         if let Some(lease) = previous.as_ref().map(|it| it.lease).filter(|id| *id != 0) {
             // With a lock for each key, a large deletion would exceed the host's limit of operations.
-            if self.changed > 0 && self.ctx.behaviour() >= Behaviour::V0_4_0 {
+            if self.changed > 0 {
                 self.etcd.attached.view().await;
             }
             self.etcd.attached.remove(&(lease, &entry.key)).await;

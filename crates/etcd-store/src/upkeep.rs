@@ -4,7 +4,6 @@ use borsh::{BorshDeserialize, BorshSerialize};
 
 /// Its reply has the result that is named here, or else `()`.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Upkeep {
     /// Gives an [`Overview`].
     Overview,
@@ -58,7 +57,6 @@ pub struct Alarm {
 
 /// Each kind refuses all that the ones above it refuse.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum AlarmKind {
     /// Refuses puts and new leases.
     NoSpace,

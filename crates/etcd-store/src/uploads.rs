@@ -25,7 +25,7 @@ impl Step<'_> {
         if bytes.len() > BYTES_MAX {
             return Err(Refusal::TooLarge);
         }
-        Command::decode_under(&bytes, self.ctx.behaviour()).ok_or(Refusal::Malformed)
+        Command::decode(&bytes).ok_or(Refusal::Malformed)
     }
 
     pub(crate) async fn take_upload(&self, id: u128) -> Vec<u8> {

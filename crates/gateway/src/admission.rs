@@ -94,7 +94,7 @@ impl Admission {
         let key = key.filter(|_| matches!(Protocol::of(head), Protocol::Json));
         let mut response = next.run(request).await;
         if matches!(response.status(), StatusCode::OK | StatusCode::CONFLICT)
-            && let Some(receipt) = key.and_then(|key| self.gateway.receipt(key.bare))
+            && let Some(receipt) = key.and_then(|key| self.gateway.receipt(key))
         {
             response.headers_mut().insert(receipts::RECEIPT, receipt);
         }

@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
@@ -17,15 +17,15 @@ use serde::de::IgnoredAny;
 use smr_app::declared::UNDECLARED;
 use smr_commands::Catalog;
 use smr_commands::form::{self, NO_SUCH_VERB, WRONG_ARGUMENT, WRONG_ARGUMENTS};
-use smr_wire::client::{ERROR_PREFIX, is_error};
+use smr_wire::Descriptor;
+use smr_wire::client::ERROR_PREFIX;
 use smr_wire::web::{Content, Envelope, Once, Sender};
-use smr_wire::{Descriptor, Outcome, ReplyProof};
 
-use crate::envelopes::{Exchange, detached, from_now, left, question};
+use crate::envelopes::{Exchange, detached, from_now, question};
 use crate::error::{Code, Error};
 use crate::gateway::{Call, Command, DEADLINE, Gateway};
 use crate::json::{self, JSON};
-use crate::quoted_keys::SpelledKey;
+use crate::keys::Key;
 use crate::{headers, normal_form, openapi};
 
 pub(crate) async fn call(
@@ -53,7 +53,7 @@ pub(crate) async fn document(State(gateway): State<Arc<Gateway>>) -> Result<Resp
 /// A request for `/v1/commands/VERB`.
 pub(crate) struct Named {
     pub(crate) command: Vec<u8>,
-    pub(crate) key: Option<SpelledKey>,
+    pub(crate) key: Option<Key>,
     pub(crate) deadline: Duration,
     pub(crate) wants_proof: bool,
 }
@@ -101,44 +101,20 @@ pub(crate) async fn wrong_method() -> Error {
     Code::MethodNotAllowed.because("there are POST /v1/commands/VERB and GET /v1/openapi.json")
 }
 
-/// Sends a marked command, if the service knows the mark.
-async fn ask(gateway: &Arc<Gateway>, call: Named) -> Result<Vec<u8>, Error> {
-    let began = Instant::now();
-    if !gateway.follows_0_3(call.deadline).await.map_err(|failure| Error::from(&failure))? {
-        return Err(Code::NotFound.because(
-            "the service behaves as under release 0.2.0, and has only POST /v1/call; `smrcloud up` upgrades it",
-        ));
-    }
-    let deadline = call.deadline.saturating_sub(began.elapsed()).max(Duration::from_millis(1));
-    let call = Call { command: Command::Bytes(call.command), key: call.key, deadline, wants_proof: false };
+async fn ask(gateway: &Arc<Gateway>, Named { command, key, deadline, .. }: Named) -> Result<Vec<u8>, Error> {
+    let call = Call { command: Command::Bytes(command), key, deadline, wants_proof: false };
     accepted(gateway.call(call).await?.reply)
 }
 
 /// Sends a command in an envelope of the gateway's own client, which has the same keys as its other calls.
 async fn proven(gateway: &Arc<Gateway>, call: Named) -> Result<Exchange, Error> {
     let (gateway, until) = (Arc::clone(gateway), tokio::time::Instant::now() + call.deadline);
-    let too_old = || {
-        Code::Invalid
-            .because("this proof needs the rules of release 0.4.0; `smrcloud up` upgrades the service")
-    };
-    if !gateway.follows_0_3(call.deadline).await.map_err(|failure| Error::from(&failure))? {
-        return Err(too_old());
-    }
     detached(async move {
-        let (kept, mut once) = (gateway.sessions.kept, None);
-        if let Some(key) = call.key {
-            let key = key.resolve(gateway.streams(), kept, left(until)).await;
-            let key = key.map_err(|failure| Error::from(&failure))?;
-            let kept_until = kept.map(|kept| from_now(call.deadline + kept));
-            once = Some(Once { key, kept_until, replaces: None });
-        }
+        let kept_until = gateway.sessions.kept.map(|kept| from_now(call.deadline + kept));
+        let once = call.key.map(|key| Once { key, kept_until, replaces: None });
         let content = Content::Call { once, command: call.command };
         let question = question(gateway.descriptor().service, Sender::Client, content, until);
-        let exchange = gateway.ask(Envelope { wants_proof: true, ..question }, None, until).await?;
-        match (&exchange.bound.proof, &exchange.bound.outcome) {
-            (ReplyProof::Channel { .. }, Outcome::Answer(reply)) if is_error(reply) => Err(too_old()),
-            _ => Ok(exchange),
-        }
+        gateway.ask(Envelope { wants_proof: true, ..question }, None, until).await
     })
     .await
 }

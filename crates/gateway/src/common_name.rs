@@ -1,4 +1,5 @@
-//! The common name in the subject of a certificate (RFC 5280, 4.1), which `rustls` does not read.
+//! The common name in the subject of a certificate (RFC 5280, 4.1), which `rustls` does not read. It has
+//! verified the certificate before. A library for X.509 would add at least six crates for this one field.
 
 use std::sync::Arc;
 

@@ -68,7 +68,7 @@ pub enum Code {
     LeaseLost,
     Unauthorized,
     OtherService,
-    /// The caller is at a limit of its own. Its name is `busy` too, so released clients repeat the call.
+    /// The caller is at a limit of its own. Its name is `busy` too, so clients repeat the call.
     Limited,
 }
 

@@ -26,7 +26,6 @@ use crate::error::{Code, Error};
 use crate::feed::Feeds;
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
-use crate::quoted_keys::SpelledKey;
 use crate::receipts::{Receipts, receipt};
 use crate::sessions::{Ended, Sessions, Terms, suits};
 use crate::windows::{Lane, Place, SESSIONS, Windows};
@@ -94,16 +93,6 @@ impl Gateway {
     pub fn naming_the_time_of_keys(mut self) -> Gateway {
         self.sessions.kept = Some(self.config.keys.kept);
         self
-    }
-
-    /// Whether the service behaves as under release 0.3.0, and so keeps idempotency keys; see
-    /// [`smr_client::Client::follows_0_3`].
-    ///
-    /// # Errors
-    /// The service has opened no session within `limit`.
-    pub fn follows_0_3(&self, limit: Duration) -> impl Future<Output = Result<bool, Failure>> + use<> {
-        let client = self.sessions.client(0).clone();
-        async move { client.follows_0_3(limit).await }
     }
 
     /// The name, the key and the contacts of the service.
@@ -185,8 +174,8 @@ impl Gateway {
     }
 
     /// Whether a command with this key may have run.
-    pub(crate) fn knows(&self, key: SpelledKey) -> bool {
-        self.state().keys.contains(key.bare)
+    pub(crate) fn knows(&self, key: Key) -> bool {
+        self.state().keys.contains(key)
     }
 
     /// For the answer to a call with this key.
@@ -219,7 +208,7 @@ impl Gateway {
 
     /// A contact drops a request that is too large without an outcome, with all commands in it. A repeat is
     /// exempt, since its command may have run under an earlier limit.
-    pub(crate) async fn check_size(&self, length: usize, key: Option<SpelledKey>) -> Result<(), Error> {
+    pub(crate) async fn check_size(&self, length: usize, key: Option<Key>) -> Result<(), Error> {
         if self.takes(length).await || key.is_some_and(|key| self.knows(key)) {
             return Ok(());
         }
@@ -249,10 +238,10 @@ impl Gateway {
         self: &Arc<Self>,
         lane: Lane,
         command: Vec<u8>,
-        key: Option<SpelledKey>,
+        key: Option<Key>,
         terms: Terms,
     ) -> Result<Accepted, Error> {
-        let keyed = key.map(|key| (key.bare, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
+        let keyed = key.map(|key| (key, Digest::of("SMRCLOUD-GATEWAY-COMMAND", &[&command])));
         let mut state = self.state();
         let earlier = keyed.map_or(Ok(None), |(key, digest)| state.keys.find(key, digest))?.cloned();
         let take_place = |state: &mut State| match lane {
@@ -262,12 +251,9 @@ impl Gateway {
         let (session, work) = if let Some(earlier) = earlier {
             match &*earlier.outcome.borrow() {
                 Some(ended) if ended.is_in_doubt() => (earlier.session, Work::Again(Box::new(ended.clone()))),
-                Some(ended)
-                    if ended.key.is_some()
-                        && let Some(key) = key =>
-                {
+                Some(ended) if let Some(key) = ended.key => {
                     let place = take_place(&mut state).ok_or_else(|| Code::Unknown.because(FULL))?;
-                    let repeat = Arc::clone(self).repeat(place, key.bare, earlier.clone(), command, terms);
+                    let repeat = Arc::clone(self).repeat(place, key, earlier.clone(), command, terms);
                     return Ok(Accepted::Repeated(tokio::spawn(repeat)));
                 }
                 _ => return Ok(Accepted::Joined(earlier.clone(), command)),
@@ -295,7 +281,7 @@ impl Gateway {
                     ended
                 }
             };
-            gateway.conclude(key.map(|key| key.bare), ended, &done);
+            gateway.conclude(key, ended, &done);
         });
         Ok(Accepted::Began(attempt))
     }
@@ -334,8 +320,7 @@ impl Gateway {
     ) -> Result<Proven, Error> {
         let (first, began) = (attempt.ended().await, Instant::now());
         let (client, kept) = (self.sessions.accepting(place.session, terms.accepts), self.sessions.kept);
-        let repeat =
-            client.call_once_within(first.key.unwrap_or(key), kept, command.clone(), terms.limit).await;
+        let repeat = client.call_once_within(key, kept, command.clone(), terms.limit).await;
         self.state().windows.release(place);
         if first.is_confirmed_by(&repeat) {
             return match (&first.outcome, repeat) {
@@ -365,7 +350,7 @@ impl Gateway {
                 Err(failure) if !failure.may_have_executed() => state.keys.forget(key),
                 outcome => state.keys.end(key, size_of_content(outcome), self.began.elapsed()),
             }
-            if !ended.is_in_doubt() && ended.key.is_some() {
+            if !ended.is_in_doubt() {
                 state.keys.note_copy(key);
             }
         }
@@ -399,7 +384,7 @@ pub struct Call {
     /// The command to execute.
     pub command: Command,
     /// A repeat with this idempotency key does not run again.
-    pub key: Option<SpelledKey>,
+    pub key: Option<Key>,
     /// The time for which the caller waits.
     pub deadline: Duration,
     /// Whether the answer needs a [`Proof`].
@@ -472,7 +457,7 @@ impl Attempt {
         match route {
             Route::Log => Some(self.deadline),
             Route::WithoutSlot => None,
-            _ => (!self.is_likely_read).then_some(self.deadline),
+            Route::Unknown => (!self.is_likely_read).then_some(self.deadline),
         }
     }
 

@@ -9,7 +9,6 @@ use axum::http::{HeaderMap, Version};
 
 use crate::error::{Code, Error};
 use crate::keys::Key;
-use crate::quoted_keys::{SpelledKey, unquoted};
 
 const KEY_BYTES_MAX: usize = 255;
 
@@ -49,7 +48,8 @@ pub(crate) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
     media.is_some_and(|media| media.trim().eq_ignore_ascii_case(wanted))
 }
 
-pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<SpelledKey>, Error> {
+/// The IETF's draft asks for a string of RFC 8941, `"abc"`, and most callers send `abc`. Both are one key.
+pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Key>, Error> {
     let mut values = headers.get_all("idempotency-key").iter();
     let Some(value) = values.next() else { return Ok(None) };
     let content = unquoted(value.as_bytes());
@@ -57,7 +57,22 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<SpelledKey>,
     if values.next().is_some() || !(1..=KEY_BYTES_MAX).contains(&bare.len()) {
         return Err(Code::Invalid.because(format!("give one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes")));
     }
-    Ok(Some(SpelledKey { bare: Key::of(bare), literal: content.map(|_| Key::of(value.as_bytes())) }))
+    Ok(Some(Key::of(bare)))
+}
+
+/// The content of a string of RFC 8941, section 4.2.5. `None` if `value` is no such string, or the empty one.
+#[must_use]
+pub fn unquoted(value: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = value.strip_prefix(b"\"")?.strip_suffix(b"\"")?.iter().copied();
+    let mut content = Vec::new();
+    while let Some(byte) = rest.next() {
+        content.push(match byte {
+            b'\\' => rest.next().filter(|escaped| matches!(escaped, b'"' | b'\\'))?,
+            b' '..=b'~' if byte != b'"' => byte,
+            _ => return None,
+        });
+    }
+    (!content.is_empty()).then_some(content)
 }
 
 #[cfg(test)]
@@ -107,10 +122,7 @@ mod tests {
         let key = |bytes, times| {
             idempotency_key(&head(&[("Idempotency-Key", &*"k".repeat(bytes))].repeat(times)).headers)
         };
-        assert_eq!(
-            (key(1, 0), key(1, 1)),
-            (Ok(None), Ok(Some(SpelledKey { bare: Key::of(b"k"), literal: None })))
-        );
+        assert_eq!((key(1, 0), key(1, 1)), (Ok(None), Ok(Some(Key::of(b"k")))));
         assert!(key(0, 1).is_err() && key(KEY_BYTES_MAX + 1, 1).is_err() && key(1, 2).is_err());
     }
 
@@ -118,6 +130,14 @@ mod tests {
     fn a_quoted_key_is_the_bare_one_also_at_the_largest_length() {
         let key = |text: &str| idempotency_key(&head(&[("Idempotency-Key", text)]).headers).unwrap().unwrap();
         let text = "k".repeat(KEY_BYTES_MAX);
-        assert_eq!(key(&format!("\"{text}\"")).bare, key(&text).bare);
+        assert_eq!(key(&format!("\"{text}\"")), key(&text));
+    }
+
+    #[test]
+    fn only_a_whole_string_loses_its_quotes_and_escapes() {
+        assert_eq!(unquoted(br#""a \"b\" \\""#).unwrap(), br#"a "b" \"#);
+        for other in ["a", "\"", "\"\"", "\"a", r#""a\""#, r#""a"b""#, r#""\n""#, "\"ä\"", "\"a\";v=1"] {
+            assert_eq!(unquoted(other.as_bytes()), None, "{other}");
+        }
     }
 }

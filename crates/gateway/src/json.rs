@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use crate::error::{Code, Error};
 use crate::gateway::{Answer, Call, Command, DEADLINE, DEADLINE_MAX, Gateway};
 use crate::headers;
+use crate::keys::Key;
 use crate::proof::Proof;
-use crate::quoted_keys::SpelledKey;
 
 pub(crate) const JSON: &str = "application/json";
 
@@ -85,7 +85,7 @@ struct CallRequest {
     proof: Option<bool>,
 }
 
-fn parse(body: &[u8], key: Option<SpelledKey>) -> Result<Call, Error> {
+fn parse(body: &[u8], key: Option<Key>) -> Result<Call, Error> {
     // `serde` would also take an array, as the fields in their order.
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(Code::Invalid.because("the body is no call: expected a JSON object"));

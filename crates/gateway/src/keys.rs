@@ -1,10 +1,10 @@
 //! The table of idempotency keys. It keeps a key while its call runs, and for a fixed time afterwards. It
-//! rather refuses a new key than drops one that the service lacks, whose command could then run twice.
+//! rather refuses a new key than drops one whose call is in doubt, since its command could run twice.
 //!
-//! From release 0.3.0 on, the service keeps the keys too. It then decides about each repeat of a call that
-//! has ended, since a restore may have lost that call. This table still joins repeats to calls in progress,
-//! and has the replies for which the service had no room. Such *copies* give way in a full table, oldest
-//! first, and when they are acknowledged. Their repeats then fare as at another gateway.
+//! The service keeps the keys too, and decides about each repeat of a call that has ended, since a restore
+//! may have lost that call. This table joins repeats to calls in progress or in doubt, and has the replies
+//! for which the service had no room. Such *copies* give way in a full table, oldest first, and when they are
+//! acknowledged. Their repeats then fare as at another gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -14,8 +14,6 @@
 //! [`public`] is the gateway for callers that do not trust it. Its calls take the way of `envelopes`.
 //!
 //! Another API, such as that of etcd, gives its [`Routes`] to [`serve_routes`], and uses [`Gateway::call`].
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod admission;
 mod budget;
@@ -38,7 +36,6 @@ mod proof;
 mod protocol;
 mod proven_pages;
 pub mod public;
-mod quoted_keys;
 mod receipts;
 mod routes;
 mod server;
@@ -61,9 +58,9 @@ pub use envelopes::{Exchange, client_question};
 pub use error::{Code, Error};
 pub use feed::event_json;
 pub use gateway::{Answer, Call, Command, Config, DEADLINE, Gateway};
+pub use headers::unquoted;
 pub use keys::KeyLimits;
 pub use proof::Proof;
-pub use quoted_keys::{SpelledKey, unquoted};
 pub use routes::{Connection, Routes};
 pub use server::{Port, serve, serve_routes};
 pub use windows::Lane;

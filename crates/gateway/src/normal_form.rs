@@ -3,6 +3,9 @@
 //!
 //! There is no tree, and numbers stay as written, so the text never grows. Each object is sorted when it
 //! closes, which copies a byte at most twice for each of [`DEPTH_MAX`] levels.
+//!
+//! Stored idempotency keys have digests of these bytes. `serde_json` and [`smr_commands::json`] would write
+//! others: they rewrite numbers, drop repeated fields, and sort names without their quotes.
 
 use std::ops::Range;
 
@@ -81,6 +84,11 @@ mod tests {
     #[test]
     fn the_last_of_equal_names_stays_the_last() {
         assert_eq!(of(r#"{"b":0,"a":3,"\u0061":2,"a":1}"#).unwrap(), r#"{"a":3,"a":2,"a":1,"b":0}"#);
+    }
+
+    #[test]
+    fn names_are_sorted_as_written_with_their_quotes() {
+        assert_eq!(of(r#"{"\n":0,"a":1,"a b":2,"A":3}"#).unwrap(), r#"{"A":3,"\n":0,"a b":2,"a":1}"#);
     }
 
     #[test]

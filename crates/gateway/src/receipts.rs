@@ -36,7 +36,7 @@ pub(crate) fn receipt(key: Key, deadline: Option<Duration>) -> HeaderValue {
     HeaderValue::try_from(text).expect("a header may have hexadecimal digits")
 }
 
-/// A receipt that cannot be read may be of a later release, so it fails no call.
+/// A receipt that cannot be read fails no call: its key only keeps its time.
 pub(crate) fn returned(headers: &HeaderMap) -> Option<Acknowledgement> {
     borsh::from_slice(&hex::decode(headers.get(RECEIPT)?).ok()?).ok()
 }

@@ -15,6 +15,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use smr_http::FlowControl;
 use tokio::sync::watch;
 
 use crate::admission::{Admission, REQUESTS_MAX};
@@ -58,13 +59,6 @@ pub struct Routes {
 /// The number of a caller's connection. Each request has it as an extension.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Connection(pub u64);
-
-/// The windows of HTTP/2 for requests.
-#[derive(Clone, Copy)]
-pub(crate) struct FlowControl {
-    pub(crate) stream_bytes: u32,
-    pub(crate) connection_bytes: u32,
-}
 
 impl Routes {
     /// `standard` has the further services of gRPC.

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,18 +9,13 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use smr_http::{FlowControl, Http1, Http2, Io, Listener, Protocols, Task, handshake};
 use smr_transport::dial::prepare_for;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
 use tokio::time::error::Elapsed;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConnection;
 
 use crate::budget::Share;
 use crate::callers::Callers;
@@ -29,7 +23,7 @@ use crate::certificate::Certificate;
 use crate::common_name::CommonName;
 use crate::corked::Corked;
 use crate::gateway::{DEADLINE_MAX, Gateway};
-use crate::routes::{Connection, FlowControl, IDLE, Routes};
+use crate::routes::{Connection, IDLE, Routes};
 use crate::standard::Standard;
 use crate::unsent::Unsent;
 
@@ -43,9 +37,6 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a caller may take none of its responses. Then its connection ends, and frees the budget.
 const STALL_MAX: Duration = Duration::from_secs(60);
-
-/// Pause after a failed `accept`, which would fail again at once while no file can be opened.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Time that calls in progress get when the gateway stops.
 const GRACE: Duration = Duration::from_secs(5);
@@ -149,21 +140,13 @@ pub(crate) async fn listen(
     close: impl Future<Output = ()>,
 ) {
     let stopping = watch::Sender::new(());
-    let mut connections = JoinSet::new();
-    let mut stop = pin!(stop);
-    loop {
-        tokio::select! {
-            () = &mut stop => break,
-            Some(_) = connections.join_next() => {}
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, peer)) => if let Some(accepted) = accept(&stream, peer.ip().to_canonical()) {
-                    spawn(&mut connections, stream, accepted, stopping.subscribe());
-                },
-                Err(_) => sleep(ACCEPT_PAUSE).await,
-            },
-        }
+    let mut listener = Listener::new(listener, CONNECTIONS_MAX);
+    let admit = |stream, peer| accept(&stream, peer).map(|it| task(stream, it, stopping.subscribe()));
+    tokio::select! {
+        () = stop => {}
+        never = listener.run(admit) => never,
     }
-    drop(listener);
+    let _connections = listener.close();
     stopping.send_replace(());
     // Each connection holds a receiver until it ends.
     let _unfinished = timeout(GRACE, stopping.closed()).await;
@@ -172,17 +155,12 @@ pub(crate) async fn listen(
 }
 
 /// Neither generic nor async, so calls run in code of this crate. The caller of [`serve`] may be unoptimised.
-fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, accepted: Accepted, stopping: watch::Receiver<()>) {
+fn task(stream: TcpStream, accepted: Accepted, stopping: watch::Receiver<()>) -> Task {
     let (Accepted { handler, tls, terms }, unsent) = (accepted, Unsent::default());
-    tasks.spawn(async move {
+    Box::pin(async move {
         let _ = prepare_for(&stream, STALL_MAX);
-        let (handler, stream): (_, Box<dyn Io>) = match tls {
-            None => (handler, Box::new(stream)),
-            Some(tls) => match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                Ok(Ok(stream)) => (with_name(handler, stream.get_ref().1), Box::new(stream)),
-                _ => return,
-            },
-        };
+        let Some((stream, certificate)) = handshake(stream, tls, HANDSHAKE_MAX).await else { return };
+        let handler = with_name(handler, certificate.as_deref().and_then(CommonName::of));
         let served = async {
             // Only an API with many small frames is worth a buffer for each connection.
             if terms.flow.is_none() {
@@ -195,24 +173,18 @@ fn spawn(tasks: &mut JoinSet<()>, stream: TcpStream, accepted: Accepted, stoppin
             () = served => {}
             () = unsent.stalled(STALL_MAX) => {}
         }
-    });
+    })
 }
 
-fn with_name(handler: Handler, tls: &ServerConnection) -> Handler {
-    let Some(name) = tls.peer_certificates().and_then(|chain| CommonName::of(chain.first()?)) else {
-        return handler;
-    };
+fn with_name(handler: Handler, name: Option<CommonName>) -> Handler {
+    let Some(name) = name else { return handler };
     Box::new(move |mut request, unsent| {
         request.extensions_mut().insert(name.clone());
         handler(request, unsent)
     })
 }
 
-trait Io: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Io for T {}
-
-/// Serves one connection. Its errors concern only the caller, which sees them itself.
+/// Serves one connection, until it is idle or the gateway stops.
 async fn converse(
     stream: Box<dyn Io>,
     handler: Handler,
@@ -220,14 +192,13 @@ async fn converse(
     unsent: &Unsent,
     mut stopping: watch::Receiver<()>,
 ) {
-    let requested = Notify::new();
-    let service = service_fn(|request| {
-        requested.notify_one();
-        let response = handler(request, unsent.clone());
-        async move { Ok::<_, !>(response.await) }
+    let requested = Arc::new(Notify::new());
+    let (notify, unsent) = (Arc::clone(&requested), unsent.clone());
+    let handler = smr_http::Handler::new(move |request| {
+        notify.notify_one();
+        handler(request, unsent.clone())
     });
-    let protocols = protocols(terms);
-    let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
+    let mut connection = smr_http::Connection::new(stream, protocols(terms), handler);
     let idle = async {
         if let Some(limit) = terms.first_request {
             timeout(limit, requested.notified()).await?;
@@ -236,28 +207,17 @@ async fn converse(
         Ok::<_, Elapsed>(())
     };
     tokio::select! {
-        _ = &mut connection => return,
+        () = &mut connection => return,
         _ = stopping.changed() => {}
         idle = idle => if idle.is_err() { return },
     }
-    connection.as_mut().graceful_shutdown();
+    connection.finish();
     let _ = timeout(DEADLINE_MAX, connection).await;
 }
 
-fn protocols(terms: Terms) -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(terms.head)
-        .max_buf_size(HEAD_BYTES_MAX as usize);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .keep_alive_interval(IDLE)
-        .max_header_list_size(HEAD_BYTES_MAX)
-        .initial_stream_window_size(terms.flow.map(|flow| flow.stream_bytes))
-        .initial_connection_window_size(terms.flow.map(|flow| flow.connection_bytes))
-        .max_concurrent_streams(terms.requests);
-    builder
+fn protocols(Terms { head, requests, flow, .. }: Terms) -> Protocols {
+    Protocols::Either(
+        Http1 { head_bytes_max: HEAD_BYTES_MAX as usize, head_timeout: Some(head), keep_alive: true },
+        Http2 { head_bytes_max: HEAD_BYTES_MAX, requests_max: requests, ping_after: Some(IDLE), flow },
+    )
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use smr_client::connect::BadClient;
 use smr_client::outcome::Route;
-use smr_client::{Client, Failure, NO_KEYS, Proven, Unknown};
+use smr_client::{Client, Failure, Proven, Unknown};
 use smr_crypto::IdentityKey;
 use smr_wire::client::SESSION_KEPT_MS;
 use smr_wire::frames::Accepts;
@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::keys::Key;
-use crate::quoted_keys::SpelledKey;
 use crate::windows::{SESSIONS, WINDOW};
 
 /// Exceeds the longest deadline by more than twice the largest `skew_max_ms`. Each is an hour.
@@ -49,7 +48,7 @@ pub(crate) struct Terms {
 #[derive(Clone, Debug)]
 pub(crate) struct Ended {
     pub(crate) outcome: Result<Proven, Failure>,
-    /// The idempotency key, if the service has received it with the command.
+    /// The idempotency key of the command.
     pub(crate) key: Option<Key>,
     /// Known only for the first attempt with a key.
     pub(crate) route: Route,
@@ -91,41 +90,29 @@ impl Sessions {
     pub(crate) fn accepting(&self, session: usize, accepts: Accepts) -> Client {
         match accepts {
             Accepts::ReplyKeys => self.client(session).without_proofs(),
-            _ => self.client(session).clone(),
+            Accepts::ServiceKey => self.client(session).clone(),
         }
     }
 
-    /// Sends a command, with its key if the service keeps keys.
+    /// Sends a command, with its key if it has one.
     pub(crate) async fn call(
         &self,
         session: usize,
-        key: Option<SpelledKey>,
+        key: Option<Key>,
         command: Vec<u8>,
         Terms { limit, accepts }: Terms,
     ) -> Ended {
         let (client, began) = (self.accepting(session, accepts), Instant::now());
-        if let Some(key) = key {
-            let key = match key.resolve(&client, self.kept, limit).await {
-                Ok(key) => key,
-                Err(failure) => return Ended::without_key(Err(failure)),
-            };
-            let left = limit.saturating_sub(began.elapsed());
-            let routed = client.call_once_routed(key, self.kept, command.clone(), left).await;
-            let route = routed.as_ref().map_or(Route::Unknown, |(_, route)| *route);
-            match routed.map(|(proven, _)| proven) {
-                Err(Failure::Forbidden { why: NO_KEYS }) => {}
-                outcome @ Err(Failure::Refused(Refusal::SessionGone))
-                    if may_repeat(began.elapsed(), self.kept) =>
-                {
-                    let left = Terms { limit, accepts }.since(began);
-                    return self
-                        .ask_again(session, Ended { outcome, key: Some(key), route }, command, left)
-                        .await;
-                }
-                outcome => return Ended { outcome, key: Some(key), route },
+        let Some(key) = key else { return Ended::without_key(client.call_within(command, limit).await) };
+        let routed = client.call_once_routed(key, self.kept, command.clone(), limit).await;
+        let route = routed.as_ref().map_or(Route::Unknown, |(_, route)| *route);
+        let ended = Ended { outcome: routed.map(|(proven, _)| proven), key: Some(key), route };
+        match ended.outcome {
+            Err(Failure::Refused(Refusal::SessionGone)) if may_repeat(began.elapsed(), self.kept) => {
+                self.ask_again(session, ended, command, Terms { limit, accepts }.since(began)).await
             }
+            _ => ended,
         }
-        Ended::without_key(client.call_within(command, limit.saturating_sub(began.elapsed())).await)
     }
 
     /// Asks for the outcome of a command whose `earlier` attempt [is in doubt](Ended::is_in_doubt): first

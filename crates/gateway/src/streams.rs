@@ -18,7 +18,7 @@ use serde_json::json;
 use smr_crypto::Digest;
 use smr_proto::v1::streams_server::{self, StreamsServer};
 use smr_proto::v1::{Event, SubscribeRequest};
-use smr_wire::delivery::{self, Backlog, Failures, Report};
+use smr_wire::delivery::{self, Failures, Report};
 use smr_wire::stream::{Answer, ConsumerVerb, Cursor, Verb};
 use tokio::time::timeout;
 use tonic::Status;
@@ -113,11 +113,13 @@ pub(crate) async fn claim(
 ) -> Result<Response, Error> {
     let Claim { worker, lease_ms } = parse(&headers, &body)?;
     let (lease, backlog) = gateway.streams().claim(&name, &consumer, number(&worker), lease_ms).await?;
-    let cursor = match backlog {
-        Some(Backlog { has_redeliveries: true, .. }) => bookmark::write(Cursor::default(), Some(&consumer)),
-        _ => lease.cursor.to_string(),
+    let cursor = if backlog.has_redeliveries {
+        bookmark::write(Cursor::default(), Some(&consumer))
+    } else {
+        lease.cursor.to_string()
     };
-    Ok(response(&json!({ "epoch": lease.epoch, "cursor": cursor, "counts_attempts": backlog.is_some() })))
+    // Workers report their attempts only if `counts_attempts` says so.
+    Ok(response(&json!({ "epoch": lease.epoch, "cursor": cursor, "counts_attempts": true })))
 }
 
 #[derive(Deserialize)]
@@ -143,10 +145,12 @@ pub(crate) async fn attempt(
         .delivery(&name, &consumer, delivery::Verb::Attempt { worker, epoch, number, report })
         .await?
     {
-        Some(delivery::Answer::Failures(Failures { count, reason })) => {
+        delivery::Answer::Failures(Failures { count, reason }) => {
             Ok(response(&json!({ "failures": count, "reason": reason })))
         }
-        _ => Err(Code::LeaseLost.because("the service counts no attempts; claim the consumer again")),
+        _ => {
+            Err(Code::LeaseLost.because("the service has not counted the attempt; claim the consumer again"))
+        }
     }
 }
 

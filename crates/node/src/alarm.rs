@@ -11,7 +11,6 @@ use smr_crypto::Digest;
 use smr_os::files::FileError;
 use smr_replica::Halt;
 use smr_replica::programs::OtherProgram;
-use smr_replica::version::Outdated;
 use smr_store::StoreError;
 use tokio::sync::mpsc;
 use tracing::error;
@@ -44,9 +43,6 @@ pub enum Ended {
         "{0}. The state on its disk is correct: start the replica again, and have the memory of its machine tested"
     )]
     Flawed(Halt),
-    /// The others continue in a way that this program does not know.
-    #[error(transparent)]
-    Outdated(#[from] Outdated),
     /// A command does not end, and the system starts no threads to continue without it.
     #[error(
         "{0}. A command of the application does not end, and there is no other way to continue without it"

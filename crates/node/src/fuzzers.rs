@@ -21,8 +21,7 @@ use smr_crypto::dkg::{Dealing, DecryptionKey};
 use smr_crypto::{Digest, IdentityKey, PublicKey, threshold::ServiceKey};
 use smr_replica::message::PeerMessage;
 use smr_replica::{
-    Config, Event, FirstConfiguration, Genesis, KnownReplicas, Member, Message, Scheduling, Version,
-    ZoneGrant,
+    Config, Event, FORMAT, FirstConfiguration, Genesis, KnownReplicas, Member, Message, Scheduling, ZoneGrant,
 };
 use smr_transport::frame::{read_frame, write_frame};
 use smr_wire::client::{CommandId, WIRE_VERSION, channel_statement};
@@ -72,10 +71,6 @@ fn key(seed: u8) -> IdentityKey {
 }
 
 pub(crate) fn genesis() -> Genesis {
-    genesis_at(Version::LATEST)
-}
-
-fn genesis_at(version: Version) -> Genesis {
     let member = |seed: u8| Member {
         identity: key(seed).public(),
         channel: key(seed + 100).public(),
@@ -83,27 +78,24 @@ fn genesis_at(version: Version) -> Genesis {
         incarnation: key(seed + 200).public(),
         address: format!("10.0.0.{seed}:7000"),
     };
-    // Those of the first release, so that the recorded encodings stay.
+    // Fixed, so that the recorded encodings do not follow the defaults.
     let consensus = smr_consensus::Config {
         window_slots: 32,
         pipeline_slots: 2,
         backlog_slots_max: 64,
         ..smr_consensus::Config::default()
     };
-    Genesis::new(
-        FirstConfiguration {
-            name: "test".into(),
-            application: "kv".into(),
-            protocol: ProtocolName::Pbft,
-            faults: 1,
-            members: (1..=4).map(member).collect(),
-            administrator: key(9).public(),
-            durable: false,
-            scheduling: Scheduling::sequential(),
-            config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
-        },
-        version,
-    )
+    Genesis::new(FirstConfiguration {
+        name: "test".into(),
+        application: "kv".into(),
+        protocol: ProtocolName::Pbft,
+        faults: 1,
+        members: (1..=4).map(member).collect(),
+        administrator: key(9).public(),
+        durable: false,
+        scheduling: Scheduling::sequential(),
+        config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
+    })
 }
 
 pub(crate) fn runtime() -> (Arc<Runtime>, Queues) {
@@ -127,7 +119,7 @@ pub(crate) fn runtime() -> (Arc<Runtime>, Queues) {
                 incarnations: None,
                 pid: 1,
                 metrics: None,
-                begins: Version::LATEST,
+                begins: FORMAT,
             }),
         },
         limits,
@@ -458,7 +450,8 @@ fn answers_have_the_names_that_the_first_release_knows() {
 fn encodings_are_unchanged() {
     let hash = |bytes: &[u8]| Digest::plain(&[bytes]).to_string();
     let mut pins = Pins::new();
-    let genesis = genesis_at(Version::V0_1_0);
+    // In its first form, so that the id of the service does not follow the format.
+    let genesis = Genesis::read(smr_wire::encode::<FirstConfiguration>(&genesis())).expect("it is stored");
     let service = genesis.service();
     pins.add("peer-hello", &PeerHello { service, version: WIRE_VERSION, from: ReplicaId(2) }, hash);
     let said = ServiceStatement { service, epoch: Epoch(1), service_key: ServiceKey([7; 48]) };

@@ -36,7 +36,6 @@ pub mod store;
 pub mod trusted;
 
 pub use admin::{backup, monitoring, operator, statement, tuned};
-#[doc(hidden)]
 pub use dir::delivered;
 pub use dir::{
     addresses, administrator, damages, identity, initial_state, local, members, program, rewritten, sealing,

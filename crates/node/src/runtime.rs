@@ -11,7 +11,7 @@ use smr_consensus::verified::Rules;
 use smr_crypto::threshold::ServiceKey;
 use smr_crypto::{IdentityKey, PublicKey, Verifier};
 use smr_replica::genesis::MEMBERS_MAX;
-use smr_replica::{Event, Genesis, Incarnations, KnownReplicas, Snapshot, Status, Version};
+use smr_replica::{Event, Genesis, Incarnations, KnownReplicas, Snapshot, Status};
 use smr_wire::{EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tracing::warn;
@@ -85,8 +85,6 @@ pub(crate) struct Published {
     pub(crate) certificate: Option<EndpointCertificate>,
     /// The service key, and the epoch of its shares.
     pub(crate) key: Option<(Epoch, ServiceKey)>,
-    /// The version of the service's behaviour.
-    pub(crate) version: Version,
 }
 
 /// Questions and orders of the administrator.
@@ -151,7 +149,7 @@ impl Runtime {
             verifier,
             clients: Clients::new(&limits),
             local: Current::default(),
-            published: watch::Sender::new(Published { version: genesis.version(), ..Published::default() }),
+            published: watch::Sender::new(Published::default()),
             handshakes: Handshakes::new(
                 limits.handshakes,
                 known.contacts.iter().map(|contact| contact.address.as_str()),

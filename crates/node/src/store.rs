@@ -16,7 +16,6 @@ pub(crate) mod keeper;
 pub(crate) mod leftovers;
 pub(crate) mod read_only;
 pub(crate) mod recovery;
-#[doc(hidden)]
 pub mod tail;
 pub mod writer;
 
@@ -41,6 +40,9 @@ pub(crate) const DAMAGED_DIR: &str = "store-damaged";
 
 /// The draft of the store that a replica in memory writes for a rescue.
 const DUMP_DIR: &str = "dump";
+
+/// Has the store that an upgrade has written beside that of an earlier release.
+const CONVERTED_DIR: &str = "converted";
 
 /// Names the incarnation of the store; empty until the replica is readmitted.
 pub(crate) const LIFE_FILE: &str = "life";
@@ -121,8 +123,37 @@ pub(crate) async fn watch_over(lock: PathBuf, alarm: Alarm) {
     }
 }
 
-/// The name of [`discard`] in release 0.2.0.
-pub use self::discard as begin_anew;
+/// Creates the directory in which the converted store of the replica in `dir` is written.
+///
+/// # Errors
+/// An IO error.
+pub fn converted_dir(dir: &Path) -> Result<PathBuf, FileError> {
+    let converted = dir.join(CONVERTED_DIR);
+    smr_os::files::private_dir(&converted).map(|()| converted)
+}
+
+/// Deletes what an interrupted conversion has left.
+///
+/// # Errors
+/// An IO error.
+pub fn discard_converted(dir: &Path) -> Result<(), FileError> {
+    directory::remove(&dir.join(CONVERTED_DIR))
+}
+
+/// Puts the converted store in place, if there is one. A repeat completes an interrupted call.
+pub(crate) fn use_converted(dir: &Path) -> Result<(), FileError> {
+    let converted = dir.join(CONVERTED_DIR);
+    if !converted.exists() {
+        return Ok(());
+    }
+    let store = converted.join(STORE_DIR);
+    if fs::metadata(store.join(LIFE_FILE)).is_ok_and(|life| life.len() > 0) {
+        directory::replace(&store, &dir.join(STORE_DIR))?;
+    }
+    // On another file system it is a copy, but lacks no record.
+    adopt(dir)?;
+    discard_converted(dir)
+}
 
 /// Puts the store of a replica aside. On its next start, the replica fetches the state from the others.
 ///

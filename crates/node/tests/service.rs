@@ -13,7 +13,7 @@ use smr_node::limits::OpeningLimits;
 use smr_node::operator::Client as Operator;
 use smr_node::{Identity, NodeError, NodeStatus, Provisioned};
 use smr_replica::message::PeerMessage;
-use smr_replica::{FirstConfiguration, Genesis, Message, Upgrade, Version};
+use smr_replica::{FirstConfiguration, Genesis, Message};
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{self, ALPN_CLIENT, ALPN_OPERATOR, ALPN_PEER, ChannelKey, Expect};
 use smr_wire::client::WIRE_VERSION;
@@ -235,16 +235,6 @@ async fn a_contact_with_another_key_than_the_pinned_one_is_not_spoken_to() {
 }
 
 #[tokio::test]
-async fn an_upgrade_to_a_version_that_no_release_had_is_refused() {
-    let service = Service::start(|_| {}).await;
-    let upgrade =
-        Upgrade::sign(&IdentityKey::from_seed(&ADMINISTRATOR), service.genesis.service(), Version(5));
-    let refused = service.operator(0).await.submit(upgrade).await.unwrap_err().to_string();
-    assert!(refused.contains("a development build before release 0.2.0"), "{refused}");
-    service.stop().await;
-}
-
-#[tokio::test]
 async fn a_replica_joins_only_a_genesis_that_names_it_as_it_is_and_does_not_come_back_without_one() {
     let service = Service::start(|_| {}).await;
     let listen: SocketAddr = "127.0.0.1:0".parse().unwrap();
@@ -257,10 +247,7 @@ async fn a_replica_joins_only_a_genesis_that_names_it_as_it_is_and_does_not_come
     let mut other = FirstConfiguration::clone(&genesis);
     other.members[3] = moved.public().clone().member();
     other.members[3].address = "127.0.0.1:1".to_owned();
-    assert!(matches!(
-        moved.join(Genesis::new(other, Version::LATEST), workers),
-        Err(NodeError::OtherMember { .. })
-    ));
+    assert!(matches!(moved.join(Genesis::new(other), workers), Err(NodeError::OtherMember { .. })));
 
     let again = Provisioned::provision(&replica_dir(&service.dir, 0), listen).await;
     assert!(matches!(again, Err(NodeError::HasRun { .. })));

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! Descriptions and the files of services may contain secrets, so the ledger stores them [`Sealed`].
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

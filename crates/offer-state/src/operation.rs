@@ -56,7 +56,7 @@ pub enum Work {
     /// A `Backup` that expires after an hour.
     BriefBackup,
     Rescue(Rescue),
-    /// An `Apply` or a `Rollback` with choices. A ledger of an earlier release refuses it, whereas it would
+    /// An `Apply` or a `Rollback` with choices. A ledger that does not know it refuses it, whereas it would
     /// ignore a further field.
     Release(Box<Work>, ReleaseChoices),
     /// Any further change of a running service that needs no plan. Only the servers know its meaning.
@@ -72,7 +72,7 @@ pub enum Work {
 pub struct ReleaseChoices {
     pub accepts_unknown_collections: bool,
     pub parks_timers: bool,
-    /// A ledger of an earlier release ignores it, and the release is refused then.
+    /// A ledger that does not know it ignores it, and the release is refused then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_data_loss: bool,
     /// The program only tries a copy of the state.

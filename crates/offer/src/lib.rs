@@ -8,8 +8,6 @@
 //!
 //! The ledger has all small facts. Uploads, programs and backups are *blobs*, which every server keeps.
 //! So the directory of a server is only a cache, unless the replicas run on its machine.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

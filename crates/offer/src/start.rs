@@ -307,8 +307,8 @@ fn read_copy(path: &Path) -> Result<KeyFile, Failure> {
     copy.ok_or_else(|| Failure::of(format!("{} is missing, or its offer has never run", path.display())))
 }
 
-/// A start script may still name the copy from before a rescue. Key files of release 0.3.0 have no time of
-/// their own.
+/// A start script may still name the copy from before a rescue. A stored key file may have no time of
+/// its own.
 fn is_replaced((own, own_path): (&KeyFile, &Path), (copy, copy_path): (&KeyFile, &Path)) -> bool {
     let changed = |file: &Path| fs::metadata(file).and_then(|it| it.modified()).ok();
     let service = |file: &KeyFile| file.ledger.as_ref().map(|descriptor| descriptor.service);

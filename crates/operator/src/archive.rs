@@ -72,8 +72,8 @@ impl Bucket {
         }
         let value = |key: &str| {
             let bytes = secret["data"][key].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
-            let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-            match Vec::from_iter(text.trim_start_matches('\u{feff}').lines())[..] {
+            let text = bytes.as_deref().and_then(|bytes| smr_text::decode(bytes).ok()).unwrap_or_default();
+            match Vec::from_iter(smr_text::unmarked(&text).lines())[..] {
                 [line] if !line.is_empty() => Ok(line.to_owned()),
                 _ => Err(format!("needs the key `{key}`, with one line in UTF-8")),
             }

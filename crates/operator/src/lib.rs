@@ -9,8 +9,6 @@
 //!
 //! The administrator's keys are on the volume of its pod, so it needs no election. It executes no program of
 //! a resource: a short-lived pod packs and fuzzes that, and another replays an archive.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -99,9 +99,11 @@ impl Uploads<'_> {
     }
 
     fn passphrase(&self) -> Result<String, Stage> {
-        let text = io::read_to_string(self.open(Upload::Passphrase)?)
-            .map_err(|error| refused(format!("cannot read the passphrase: {error}")))?;
-        Ok(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
+        let unreadable = |why: String| refused(format!("cannot read the passphrase: {why}"));
+        let mut bytes = Vec::new();
+        self.open(Upload::Passphrase)?.read_to_end(&mut bytes).map_err(|why| unreadable(why.to_string()))?;
+        let text = smr_text::decode(&bytes).map_err(|why| unreadable(why.to_string()))?;
+        Ok(smr_text::unmarked(&text).lines().next().unwrap_or_default().to_owned())
     }
 
     fn open(&self, upload: Upload) -> Result<File, Stage> {

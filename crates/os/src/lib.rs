@@ -1,8 +1,6 @@
 //! The operating system, for the crates that act. It knows nothing of replication.
 //!
 //! `smr-node` re-exports [`files`], so the items that its documentation shows are stable under that name.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_os::files::FileError;
-use smr_sdk_host::Rules;
+use smr_sdk_host::Secret;
 
 use crate::archive::Archive;
 use crate::manifest::Tar;
@@ -23,14 +23,15 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// Whether the file `pack` runs this application with this `binary` and these `rules`. The cheapest
+    /// Whether the file `pack` runs this application with this `binary` and this `secret`. The cheapest
     /// comparison is first.
-    pub fn is_in(&self, pack: &Path, binary: &Path, rules: Rules) -> bool {
+    pub fn is_in(&self, pack: &Path, binary: &Path, secret: Option<Secret>) -> bool {
         let compare = || {
             let pack = Pack::open(pack)?;
             let known = pack.manifest.packages();
             Ok::<_, io::Error>(
-                pack.rules == rules
+                pack.secret == secret
+                    && pack.removed_mode.is_none()
                     && self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
                     && self.files.write(io::sink())?.digest == Digest::of_stream(pack.part(&pack.files)?)?
                     && (self.has_stamp_of(&pack) || self.write_packages(io::sink())? == known)
@@ -47,7 +48,7 @@ impl Draft {
     pub fn write(
         &self,
         binary: &Path,
-        rules: Rules,
+        secret: Option<Secret>,
         earlier: &[PathBuf],
         to: &Path,
     ) -> Result<(), PackError> {
@@ -65,8 +66,7 @@ impl Draft {
                 None => self.write_packages(&mut pack)?,
             };
             let files = self.files.write(&mut pack)?;
-            Stored { manifest: self.manifest.with_packages(packages), rules: Some(rules) }
-                .finish(files.bytes, pack)
+            Stored::new(self.manifest.with_packages(packages), secret).finish(files.bytes, pack)
         };
         Ok(write().map_err(|error| FileError::io(to, error))?)
     }

@@ -13,8 +13,6 @@
 //!
 //! A pack may run its application in [`confinement`]. The [`governor`] decides its limit of cores. Any other
 //! application gets a fixed list of variables, and [`hiding`] keeps the keys of the machine from it.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
@@ -56,7 +54,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_os::files::FileError;
-use smr_sdk_host::Rules;
+use smr_plan::RemovedMode;
+use smr_sdk_host::Secret;
 
 use archive::{BYTES_MAX, ENTRIES_MAX};
 use confinement::CannotConfine;
@@ -87,15 +86,30 @@ const MAGIC: [u8; 8] = *b"smrpack1";
 
 const TRAILER_BYTES: u64 = 24;
 
-/// The manifest as a pack stores it. Packs before release 0.4.0 have no rules.
+/// The manifest as a pack stores it.
 #[derive(Serialize, Deserialize)]
 struct Stored {
     #[serde(flatten)]
     manifest: Manifest,
-    rules: Option<Rules>,
+    #[serde(default)]
+    rules: StoredRules,
+}
+
+/// A new pack has all rules. A stored one that lacks one has a [`RemovedMode`].
+#[derive(Default, Serialize, Deserialize)]
+struct StoredRules {
+    is_deterministic: bool,
+    is_strict: bool,
+    keeps_fields: bool,
+    secret: Option<Secret>,
 }
 
 impl Stored {
+    fn new(manifest: Manifest, secret: Option<Secret>) -> Stored {
+        let rules = StoredRules { is_deterministic: true, is_strict: true, keeps_fields: true, secret };
+        Stored { manifest, rules }
+    }
+
     /// Writes all that follows the files.
     fn finish(&self, files_bytes: u64, mut pack: impl Write) -> io::Result<()> {
         let json = serde_json::to_vec(self)?;
@@ -109,9 +123,8 @@ impl Stored {
 #[derive(Debug)]
 pub struct Pack {
     pub manifest: Manifest,
-    pub rules: Rules,
-    /// The `smrcloud` in a pack before release 0.4.0 cannot read a manifest with rules.
-    pub takes_rules: bool,
+    pub secret: Option<Secret>,
+    removed_mode: Option<RemovedMode>,
     file: File,
     packages: Range<u64>,
     files: Range<u64>,
@@ -133,8 +146,12 @@ impl Pack {
         file.seek(SeekFrom::Start(middle))?;
         let Stored { manifest, rules } = serde_json::from_reader(BufReader::new(&file).take(end - middle))?;
         let packages = before(files.start, manifest.packages().map_or(0, |tar| tar.bytes))?..files.start;
-        let (takes_rules, rules) = (rules.is_some(), rules.unwrap_or_default());
-        Ok(Some(Pack { manifest, rules, takes_rules, file, packages, files }))
+        let removed_mode = match (rules.is_deterministic, rules.is_strict) {
+            (false, _) => Some(RemovedMode::Nondeterministic),
+            (true, false) => Some(RemovedMode::Lax),
+            (true, true) => None,
+        };
+        Ok(Some(Pack { manifest, secret: rules.secret, removed_mode, file, packages, files }))
     }
 
     /// # Errors
@@ -143,44 +160,49 @@ impl Pack {
         Pack::read(File::open(path)?)?.ok_or_else(|| io::Error::other("it has no application in it"))
     }
 
+    /// A mode in which only the `smrcloud` in this pack can run its application.
+    #[must_use]
+    pub fn removed_mode(&self) -> Option<RemovedMode> {
+        self.removed_mode
+    }
+
     /// Identifies the application, whichever `smrcloud` and interpreter run it.
     ///
     /// # Errors
     /// A file cannot be read.
     pub fn contents(&self) -> io::Result<Digest> {
         let contents = self.manifest.contents(Digest::of_stream(self.part(&self.files)?)?);
-        // The other rules follow from the `smrcloud` and the service.
-        Ok(match [self.rules.is_deterministic, self.rules.is_strict].map(u8::from) {
-            [0, 0] => contents,
-            rules => Digest::of("SMRCLOUD-APPLICATION-RULES-V1", &[&contents.0, &rules]),
-        })
+        // Lists of releases store this digest. The two bytes stand for `deterministic` and `strict`.
+        Ok(Digest::of("SMRCLOUD-APPLICATION-RULES-V1", &[&contents.0, &[1, 1]]))
     }
 
-    /// Writes the same pack with other `rules`.
+    /// Writes the same pack with another `secret`.
     ///
     /// # Errors
-    /// A file cannot be read or written.
-    pub fn write_under(&self, rules: Rules, to: &Path) -> io::Result<()> {
+    /// A file cannot be read or written, or the pack has a removed mode.
+    pub fn write_with_secret(&self, secret: Option<Secret>, to: &Path) -> io::Result<()> {
+        self.check_mode()?;
         let mut pack = Paced::create(to)?;
         pack.append(self.part(&(0..self.files.end))?)?;
-        Stored { manifest: self.manifest.clone(), rules: Some(rules) }
-            .finish(self.files.end - self.files.start, pack)
+        Stored::new(self.manifest.clone(), secret).finish(self.files.end - self.files.start, pack)
     }
 
-    /// Whether the file `other` is this pack with `rules`.
-    pub fn is_in(&self, other: &Path, rules: Rules) -> bool {
+    /// Whether the file `other` is this pack with `secret`.
+    pub fn is_in(&self, other: &Path, secret: Option<Secret>) -> bool {
         let has_code =
             |other: &Pack| are_equal(self.part(&(0..self.files.end))?, other.part(&(0..other.files.end))?);
         Pack::open(other).is_ok_and(|other| {
-            (&other.manifest, other.rules) == (&self.manifest, rules) && has_code(&other).unwrap_or(false)
+            (&other.manifest, other.secret, other.removed_mode) == (&self.manifest, secret, self.removed_mode)
+                && has_code(&other).unwrap_or(false)
         })
     }
 
     /// Writes the same application with `binary` as its `smrcloud`.
     ///
     /// # Errors
-    /// A file cannot be read or written.
+    /// A file cannot be read or written, or the pack has a removed mode.
     pub fn repack(&self, binary: &Path, to: &Path) -> io::Result<()> {
+        self.check_mode()?;
         let rest = self.packages.start..self.file.metadata()?.len();
         draft::begin(binary, Paced::create(to)?)?.append(self.part(&rest)?)
     }
@@ -188,8 +210,9 @@ impl Pack {
     /// Writes the same application with the `smrcloud` of `other`.
     ///
     /// # Errors
-    /// A file cannot be read or written.
+    /// A file cannot be read or written, or the pack has a removed mode.
     pub fn write_with_runtime_of(&self, other: &Pack, to: &Path) -> io::Result<()> {
+        self.check_mode()?;
         let mut pack = Paced::create(to)?;
         pack.append(other.part(&(0..other.packages.start))?)?;
         pack.append(self.part(&(self.packages.start..self.file.metadata()?.len()))?)
@@ -209,6 +232,10 @@ impl Pack {
         let binary = File::open(binary)?;
         Ok(binary.metadata()?.len() == self.packages.start
             && are_equal(binary, self.part(&(0..self.packages.start))?)?)
+    }
+
+    fn check_mode(&self) -> io::Result<()> {
+        self.removed_mode.map_or(Ok(()), |mode| Err(io::Error::new(io::ErrorKind::Unsupported, mode)))
     }
 
     fn part(&self, range: &Range<u64>) -> io::Result<io::Take<&File>> {

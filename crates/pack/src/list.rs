@@ -69,24 +69,18 @@ impl List {
 fn text(folder: &Path, name: &Path, bytes_max: u64) -> Result<Option<String>, String> {
     let mut bytes = Vec::new();
     match File::open(folder.join(name)).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes)) {
-        Ok(length) if length as u64 <= bytes_max => Ok(Some(decoded(&bytes))),
+        Ok(length) if length as u64 <= bytes_max => {
+            decoded(&bytes).map(Some).map_err(|why| format!("{}: {why}", name.display()))
+        }
         Ok(_) => Err(format!("{} has more than {bytes_max} bytes", name.display())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("{}: {error}", name.display())),
     }
 }
 
-/// PowerShell writes UTF-16. Other encodings differ from UTF-8 only in comments and descriptions.
-fn decoded(bytes: &[u8]) -> String {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit)))
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    };
-    text.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n")
+/// All its lines end with a newline.
+fn decoded(bytes: &[u8]) -> Result<String, smr_text::Malformed> {
+    Ok(smr_text::decode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// The one spelling of a path, if it names a file of the folder.

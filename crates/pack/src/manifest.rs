@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_plan::{Env, Transport};
-use smr_sdk_host::Rules;
+use smr_sdk_host::Secret;
 
 use crate::abi::Abi;
 
@@ -21,11 +21,11 @@ pub enum Manifest {
 #[serde(rename_all = "snake_case")]
 pub enum Pinned {
     Contents(Digest),
-    /// In packs of release 0.2.0. It differs between engines.
+    /// Only read, from stored packs. It differs between engines.
     Id(String),
 }
 
-/// Packs of release 0.2.0 have only the first four fields.
+/// A stored pack may have only the first four fields.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CommandLine {
     pub(crate) program: PathBuf,
@@ -152,11 +152,11 @@ impl Manifest {
 }
 
 impl CommandLine {
-    /// The same line, with the variables of `rules`.
+    /// The same line, with the variables that make it deterministic.
     #[must_use]
-    pub fn under(&self, rules: &Rules) -> CommandLine {
+    pub fn with_variables(&self, secret: Option<Secret>) -> CommandLine {
         let mut line = self.clone();
-        line.env.0.extend(rules.variables(&self.env.0));
+        line.env.0.extend(smr_sdk_host::variables(secret, &self.env.0));
         line
     }
 

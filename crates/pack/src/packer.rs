@@ -3,11 +3,9 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use smr_sdk_host::Rules;
 use smr_text::untrusted::one_line;
 
 use crate::archive::Archive;
-use crate::rootfs::Mismatch;
 use crate::{Draft, Manifest, PackError, Pinned, image, rootfs};
 
 /// Finds what belongs into the packs of one description.
@@ -28,16 +26,13 @@ impl Packer<'_> {
     ///
     /// # Errors
     /// The image is missing or damaged, or it needs confinement.
-    pub async fn image(&self, name: &str, rules: Rules) -> Result<Draft, PackError> {
+    pub async fn image(&self, name: &str) -> Result<Draft, PackError> {
         let refused = |why: &str| PackError::ImageArchive { name: name.to_owned(), why: one_line(why) };
         let is_archive = smr_plan::description::is_image_archive(name);
         if self.is_confined {
             let archive =
                 if is_archive { File::open(self.base.join(name)) } else { Ok(image::save(name).await?) };
-            let mismatch = if rules.is_strict { Mismatch::Refused } else { Mismatch::Warned };
-            return archive
-                .and_then(|archive| rootfs::draft(archive, mismatch))
-                .map_err(|error| refused(&error.to_string()));
+            return archive.and_then(rootfs::draft).map_err(|error| refused(&error.to_string()));
         }
         let manifest = match image::contents(name).await {
             Err(_) if is_archive => return Err(refused("it needs `confine = true` in [application]")),

@@ -18,7 +18,6 @@ use crate::archive::{Archive, Entry};
 use crate::manifest::Runtime;
 use crate::spool::{BYTES_MAX, Spool};
 use crate::{CommandLine, Draft, Manifest};
-pub(crate) use digests::Mismatch;
 use digests::{Blob, Verifier};
 use tree::Tree;
 
@@ -34,12 +33,11 @@ const DEPTH_MAX: usize = 4;
 
 const MOUNT_POINTS: [&str; 3] = ["dev", "proc", "tmp"];
 
-pub(crate) fn draft(archive: impl Read, mismatch: Mismatch) -> io::Result<Draft> {
+pub(crate) fn draft(archive: impl Read) -> io::Result<Draft> {
     let (archive, mut files) = (Spool::new()?.add(archive)?, Tree::default());
     files.apply(&archive)?;
-    let mut verifier = Verifier { files: &files, mismatch, warnings: Vec::new() };
-    let (config, layers) =
-        if files.file("manifest.json").is_ok() { saved(&files)? } else { oci(&mut verifier)? };
+    let mut verifier = Verifier { files: &files, warnings: Vec::new() };
+    let (config, layers) = if files.file("manifest.json").is_ok() { saved(&files)? } else { oci(&verifier)? };
     if layers.len() > LAYERS_MAX {
         return Err(io::Error::other(format!("it has more than {LAYERS_MAX} layers")));
     }
@@ -48,7 +46,7 @@ pub(crate) fn draft(archive: impl Read, mismatch: Mismatch) -> io::Result<Draft>
     if sizes.sum::<io::Result<u64>>()? > BYTES_MAX {
         return Err(io::Error::other(format!("its layers have more than {BYTES_MAX} bytes")));
     }
-    let image = verified_json(&mut verifier, &config)?;
+    let image = verified_json(&verifier, &config)?;
     let dir = Path::new("/").join(text(&image["config"]["WorkingDir"]));
     if let Some(point) =
         MOUNT_POINTS.iter().find(|it| dir.parent().is_some_and(|up| up.starts_with(format!("/{it}"))))
@@ -64,7 +62,7 @@ pub(crate) fn draft(archive: impl Read, mismatch: Mismatch) -> io::Result<Draft>
     for (index, layer) in layers.iter().enumerate() {
         let plain = spool.add(verifier.open(layer)?.reader(u64::MAX))?;
         if let Some(diff_id) = diff_ids.get(index) {
-            verifier.verify(&format!("layer {}", index + 1), &plain, &text(diff_id))?;
+            digests::verify(&format!("layer {}", index + 1), &plain, &text(diff_id))?;
         }
         root.apply(&plain)?;
     }
@@ -90,7 +88,7 @@ fn saved(files: &Tree) -> io::Result<(Blob, Vec<Blob>)> {
 }
 
 /// The same in the OCI layout.
-fn oci(verifier: &mut Verifier<'_>) -> io::Result<(Blob, Vec<Blob>)> {
+fn oci(verifier: &Verifier<'_>) -> io::Result<(Blob, Vec<Blob>)> {
     let blob = Blob::described;
     let mut found = json(verifier.files, "index.json")?;
     for _ in 0..DEPTH_MAX {
@@ -154,7 +152,7 @@ fn only<'a>(images: impl Iterator<Item = &'a Value>) -> io::Result<&'a Value> {
     }
 }
 
-fn verified_json(verifier: &mut Verifier<'_>, blob: &Blob) -> io::Result<Value> {
+fn verified_json(verifier: &Verifier<'_>, blob: &Blob) -> io::Result<Value> {
     verifier.open(blob)?;
     json(verifier.files, &blob.path)
 }

@@ -51,12 +51,7 @@ impl Project {
 
     fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {
         let _ = fs::remove_file(self.path("../pack"));
-        self.draft(line, files)?.write(
-            &self.path("../smrcloud"),
-            Rules::default(),
-            &[],
-            &self.path("../pack"),
-        )?;
+        self.draft(line, files)?.write(&self.path("../smrcloud"), None, &[], &self.path("../pack"))?;
         Ok(fs::read(self.path("../pack")).unwrap())
     }
 
@@ -160,7 +155,7 @@ fn another_smrcloud_changes_the_pack_and_not_its_contents() {
         ["../pack", "../new", "../smrcloud", "../newer"].map(|it| project.path(it));
     Pack::open(&old).unwrap().repack(&newer, &new).unwrap();
     assert_eq!(Pack::open(&old).unwrap().contents().unwrap(), Pack::open(&new).unwrap().contents().unwrap());
-    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary, Rules::default());
+    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary, None);
     assert!(is_in(&old, &binary) && is_in(&new, &newer) && !is_in(&old, &newer));
     project.write("a.js", "edited");
     let [copied, read] =
@@ -168,7 +163,7 @@ fn another_smrcloud_changes_the_pack_and_not_its_contents() {
             project
                 .draft("node a.js", &[])
                 .unwrap()
-                .write(&binary, Rules::default(), earlier, &project.path(name))
+                .write(&binary, None, earlier, &project.path(name))
                 .unwrap();
             fs::read(project.path(name)).unwrap()
         });
@@ -181,20 +176,41 @@ fn another_smrcloud_changes_the_pack_and_not_its_contents() {
 }
 
 #[test]
-fn a_pack_of_release_0_2_0_has_the_contents_of_the_same_files_today() {
+fn a_stored_pack_opens_and_is_repacked_with_its_secret_unless_it_has_a_removed_mode() {
     let project = Project::with(&["run"]);
     let today = project.pack("./run", &[]).unwrap();
     let pack = Pack::open(&project.path("../pack")).unwrap();
-    let manifest = r#"{"command":{"program":"./run","found_at":null,"arguments":[],"transport":"unix"}}"#;
-    let sizes = [pack.files.end - pack.files.start, manifest.len() as u64].map(u64::to_le_bytes);
-    let front = &today[..usize::try_from(pack.files.end).unwrap()];
-    fs::write(project.path("../old"), [front, manifest.as_bytes(), sizes.as_flattened(), &MAGIC].concat())
-        .unwrap();
-    assert_eq!(Pack::open(&project.path("../old")).unwrap().contents().unwrap(), pack.contents().unwrap());
+    let [binary, old, new] = ["../smrcloud", "../old", "../new"].map(|name| project.path(name));
+    let secret = Secret::random();
+    let rules = |is_deterministic: bool, is_strict: bool| {
+        let rules = serde_json::json!({
+            "is_deterministic": is_deterministic, "is_strict": is_strict, "keeps_fields": true, "secret": secret,
+        });
+        format!(r#","rules":{rules}"#)
+    };
+    for (rules, mode) in [
+        (String::new(), Some(RemovedMode::Nondeterministic)),
+        (rules(false, true), Some(RemovedMode::Nondeterministic)),
+        (rules(true, false), Some(RemovedMode::Lax)),
+        (rules(true, true), None),
+    ] {
+        let line = r#"{"program":"./run","found_at":null,"arguments":[],"transport":"unix"}"#;
+        let manifest = format!(r#"{{"command":{line}{rules}}}"#);
+        let sizes = [pack.files.end - pack.files.start, manifest.len() as u64].map(u64::to_le_bytes);
+        let front = &today[..usize::try_from(pack.files.end).unwrap()];
+        fs::write(&old, [front, manifest.as_bytes(), sizes.as_flattened(), &MAGIC].concat()).unwrap();
+        let stored = Pack::open(&old).unwrap();
+        assert_eq!((stored.removed_mode(), stored.contents().unwrap()), (mode, pack.contents().unwrap()));
+        let refusal = stored.repack(&binary, &new).err().map(|error| error.to_string());
+        assert_eq!(refusal, mode.map(|mode| mode.to_string()));
+        assert_eq!(pack.is_in(&old, Some(secret)), mode.is_none());
+        assert_eq!(project.draft("./run", &[]).unwrap().is_in(&old, &binary, Some(secret)), mode.is_none());
+    }
+    assert_eq!(Pack::open(&new).unwrap().secret, Some(secret));
 }
 
 #[test]
-fn an_image_is_pinned_by_its_contents_and_in_release_0_2_0_by_its_id() {
+fn an_image_is_pinned_by_its_contents_and_a_stored_one_also_by_its_id() {
     let read = |json: &str| serde_json::from_str::<Manifest>(json).unwrap();
     assert_eq!(read(r#"{"image":{"id":"sha256:1"}}"#), Manifest::Image(Pinned::Id("sha256:1".to_owned())));
     let today = serde_json::json!({ "image": { "contents": Digest([1; 32]) } });
@@ -202,20 +218,16 @@ fn an_image_is_pinned_by_its_contents_and_in_release_0_2_0_by_its_id() {
 }
 
 #[test]
-fn rules_are_a_part_of_the_application_but_its_secret_is_not() {
+fn the_secret_is_a_part_of_the_pack_but_not_of_the_application() {
     let project = Project::with(&["a.js"]);
     let (binary, draft) = (project.path("../smrcloud"), project.draft("node a.js", &[]).unwrap());
-    let [handed, bound, lax] = ["../handed", "../bound", "../lax"].map(|name| project.path(name));
-    draft.write(&binary, Rules::ALL, &[], &handed).unwrap();
-    let (pack, rules) =
-        (Pack::open(&handed).unwrap(), Rules { secret: Some(smr_sdk_host::Secret::random()), ..Rules::ALL });
-    pack.write_under(rules, &bound).unwrap();
-    pack.write_under(Rules { is_strict: false, ..rules }, &lax).unwrap();
-    assert!(pack.is_in(&bound, rules) && draft.is_in(&bound, &binary, rules));
-    assert!(!pack.is_in(&lax, rules) && !draft.is_in(&lax, &binary, rules));
-    let [handed, bound, lax] =
-        [handed, bound, lax].map(|file| Pack::open(&file).unwrap().contents().unwrap());
-    assert!(handed == bound && bound != lax);
+    let [handed, bound] = ["../handed", "../bound"].map(|name| project.path(name));
+    draft.write(&binary, None, &[], &handed).unwrap();
+    let (pack, secret) = (Pack::open(&handed).unwrap(), Some(Secret::random()));
+    pack.write_with_secret(secret, &bound).unwrap();
+    assert!(pack.is_in(&bound, secret) && draft.is_in(&bound, &binary, secret));
+    assert!(!pack.is_in(&handed, secret) && !draft.is_in(&handed, &binary, secret));
+    assert_eq!(Pack::open(&bound).unwrap().contents().unwrap(), pack.contents().unwrap());
 }
 
 #[test]

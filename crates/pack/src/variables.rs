@@ -19,12 +19,9 @@ const OF_MACHINE: [&str; 9] = [
     "JAVA_HOME",
 ];
 
-/// The rules of a deterministic release replace these. For other releases, the fuzzer varies them.
-const OF_FUZZER: [&str; 2] = ["TZ", "PYTHONHASHSEED"];
-
 /// The environment before the variables of the release, for a replica that has the variables `own`.
 pub(crate) fn inherited(own: impl Iterator<Item = (OsString, OsString)>) -> Vec<(OsString, OsString)> {
-    let passes = |name: &OsString| OF_HOST.iter().chain(&OF_MACHINE).chain(&OF_FUZZER).any(|it| name == it);
+    let passes = |name: &OsString| OF_HOST.iter().chain(&OF_MACHINE).any(|it| name == it);
     own.filter(|(name, _)| passes(name)).chain([("LANG".into(), "C.UTF-8".into())]).collect()
 }
 

@@ -11,16 +11,15 @@ use smr_text::words::{WIDTH, wrap};
 use crate::cost::ProgramCost;
 use crate::description::{
     Application, ArchivePolicy, BackupSchedule, BackupTarget, Backups, CheckpointStrategy, Clients,
-    Durability, FAULTS_MAX, FaultModel, Fuzzing, Scheduler, ServiceName, StatedRules, TrustedHardware, Web,
-    Webhook,
+    Durability, FAULTS_MAX, FaultModel, Fuzzing, Scheduler, ServiceName, TrustedHardware, Web, Webhook,
 };
 use crate::place::{Place, PlaceName};
+use crate::removed::{RemovedMode, StoredRules};
 use crate::wishes::{Hazard, Wishes};
 
 /// All choices for one service. Only [`crate::plan`] and deserialization create it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(remote = "Self", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Blueprint {
     /// From 1; each change of the service adds 1.
     pub number: u64,
@@ -34,12 +33,11 @@ pub struct Blueprint {
     /// Whether the application runs in a sandbox. It changes with a release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_confined: bool,
-    /// Whether the description says `confirm = false`; see [`Blueprint::confirms`].
+    /// With the next field, what a stored blueprint says for [`Blueprint::removed_mode`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_unconfirmed: bool,
-    /// They change with a release, whose pack has the rules that hold.
-    #[serde(default, skip_serializing_if = "StatedRules::is_default")]
-    pub rules: StatedRules,
+    pub(crate) is_unconfirmed: bool,
+    #[serde(default, skip_serializing_if = "StoredRules::is_default")]
+    pub(crate) rules: StoredRules,
     /// Name in the registry of protocols.
     pub protocol: String,
     /// Without meaning if `faults` is 0.
@@ -52,12 +50,11 @@ pub struct Blueprint {
     /// Votes for a decision.
     pub quorum: u16,
     pub scheduler: Scheduler,
-    /// Whether the planner chose `scheduler`, because the description names none. Earlier releases do not
-    /// note it.
+    /// Whether the planner chose `scheduler`, because the description names none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scheduler_planned: bool,
-    /// Whether `state_bytes_max` stays if a description leaves it out. That holds for stores for the clients
-    /// of etcd that began with release 0.4.0 or later.
+    /// Whether `state_bytes_max` stays if a description leaves it out. The planner sets it for a
+    /// new store for the clients of etcd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_quota: bool,
     pub checkpoint: CheckpointStrategy,
@@ -115,6 +112,17 @@ pub struct Blueprint {
 }
 
 impl Blueprint {
+    /// A mode that this stored blueprint asks for, and that no replica has. The planner never sets one.
+    #[must_use]
+    pub fn removed_mode(&self) -> Option<RemovedMode> {
+        self.rules.removed_mode().or(self.is_unconfirmed.then_some(RemovedMode::Unconfirmed))
+    }
+
+    /// For a service whose program was released without them.
+    pub fn clear_removed_modes(&mut self) {
+        (self.is_unconfirmed, self.rules) = Default::default();
+    }
+
     /// What each client may do, by its key. None: every client may do everything.
     #[must_use]
     pub fn rights(&self) -> Option<BTreeMap<PublicKey, Right>> {
@@ -417,9 +425,8 @@ enum BadBlueprint {
 const WINDOW_SLOTS_MAX: u64 = 128;
 
 /// Choices in the short form.
-const SHORT: [&str; 14] = [
+const SHORT: [&str; 13] = [
     "application",
-    "confirm",
     "protocol",
     "replicas",
     "trusted core",

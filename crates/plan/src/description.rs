@@ -51,7 +51,6 @@ mod dev;
 mod offered;
 mod places;
 mod reader;
-mod rules;
 mod scheduler;
 mod settings;
 mod web;
@@ -80,7 +79,6 @@ pub use command::{Commands, Env, Transport, is_image_archive};
 pub use dev::{DEV_ISSUER, Dev};
 pub use offered::{Offer, application_in, lacks_cost, name_in, with_name};
 pub use places::parse_places;
-pub use rules::StatedRules;
 pub use scheduler::Scheduler;
 pub use smr_wire::client::FaultModel;
 pub use web::{OpenId, Web, origin};
@@ -88,7 +86,6 @@ pub use webhooks::Webhook;
 
 /// A service description without errors. Only [`Description::parse`] creates it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Description {
     pub name: ServiceName,
     pub application: Application,
@@ -97,9 +94,6 @@ pub struct Description {
     pub fuzz: Fuzzing,
     /// Whether the application runs in a sandbox.
     pub is_confined: bool,
-    /// Whether it says `confirm = false`.
-    pub is_unconfirmed: bool,
-    pub rules: StatedRules,
     pub wishes: Wishes,
     /// Machines that may fail at the same time (f). 0..=[`FAULTS_MAX`]. If it is not stated, the least that
     /// the other keys imply, and 1 if they imply nothing. `against` is the least that they imply.
@@ -192,8 +186,7 @@ impl Description {
         let name = reader.text(Section::Root, "name").and_then(|found| name(&mut reader, &found));
         let application = application::application(&mut reader, builtins);
         let fuzz = admission::fuzz(&mut reader).unwrap_or_default();
-        let rules = rules::rules(&mut reader, application.as_ref().map(|(it, _)| it));
-        let is_unconfirmed = admission::is_unconfirmed(&mut reader, application.as_ref().map(|(it, _)| it));
+        admission::refuse_removed_modes(&mut reader);
         let is_confined = admission::is_confined(&mut reader, application.as_ref().map(|(it, _)| it));
         let wish_at = reader.section(Section::Wish).or_else(|| reader.section(Section::Application));
         let (places, places_at) = match offer {
@@ -246,8 +239,6 @@ impl Description {
                 programs,
                 fuzz,
                 is_confined,
-                is_unconfirmed,
-                rules,
                 wishes,
                 faults,
                 is_replicated_by_default,
@@ -285,7 +276,7 @@ impl Description {
         Ok(read.expect("whatever is missing was reported"))
     }
 
-    /// Whether the planner searches. Otherwise `faults` and `against` decide, as in earlier releases.
+    /// Whether the planner searches. Otherwise `faults` and `against` decide.
     #[must_use]
     pub fn is_calculated(&self) -> bool {
         is_calculated(&self.wishes, &self.places)

@@ -13,8 +13,6 @@
 //! - [`planner`]: chooses protocol and parameters, from the description and the given facts alone;
 //! - [`blueprint`]: the result, which is deployed and stored;
 //! - [`place`]: engines, machines and clusters that run replicas.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
@@ -24,6 +22,7 @@ pub mod cost;
 pub mod description;
 pub mod place;
 pub mod planner;
+mod removed;
 pub mod wishes;
 
 pub use blueprint::{Blueprint, Choice};
@@ -32,8 +31,9 @@ pub use cost::ProgramCost;
 pub use description::{
     Application, ArchivePolicy, BackupSchedule, BackupTarget, Backups, ClientName, Clients, Commands,
     Description, DescriptionError, Durability, Env, FaultModel, Fuzzing, NamedClient, OpenId, ServiceName,
-    StatedRules, Transport, TrustedHardware, Web, Webhook,
+    Transport, TrustedHardware, Web, Webhook,
 };
 pub use place::{Cluster, Cores, Millicores, Place, PlaceKind, PlaceName, Traits, ZoneName};
 pub use planner::{Atomicity, Existing, Facts, Prediction, Refusal, plan, predict};
+pub use removed::RemovedMode;
 pub use wishes::{Hazard, Wishes};

@@ -41,6 +41,7 @@ use crate::calibration::Calibration;
 use crate::cost::ProgramCost;
 use crate::description::{CheckpointStrategy, Description, FaultModel, Scheduler};
 use crate::place::PlaceName;
+use crate::removed::StoredRules;
 use forecast::Model;
 use search::Search;
 use sites::Sites;
@@ -80,9 +81,9 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
         application: description.application.clone(),
         programs: description.programs.clone(),
         fuzz: description.fuzz,
-        rules: description.rules,
+        rules: StoredRules::default(),
         is_confined: description.is_confined,
-        is_unconfirmed: description.is_unconfirmed,
+        is_unconfirmed: false,
         protocol: protocol.name.to_owned(),
         against,
         faults,
@@ -115,7 +116,6 @@ pub fn plan(description: &Description, facts: &Facts) -> Result<Blueprint, Refus
     };
     web::check_bearers(description, &blueprint)?;
     blueprint.choices = reasons::choices(&blueprint, &protocol, description, existing);
-    blueprint.choices.extend(confirmation::reason(&blueprint, &protocol, description, facts));
     blueprint.warnings = reasons::warnings(&blueprint, &protocol, description, facts);
     blueprint.warnings.extend(load_warning(description, facts, &blueprint));
     blueprint.warnings.extend(web::warning(description));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   client --> contact --> proposer --> rounds of votes --> reply signatures --> contact --> client
-//!                              ^               | once, under `confirm`
+//!                              ^               | once, if confirmed
 //!                              \----results----/
 //! ```
 //!

@@ -8,8 +8,6 @@
 //! - [`capacity`]: commands a second, from processor time.
 //!
 //! The planner calls them for thousands of candidates, so this crate is optimised and the planner is not.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -2,8 +2,6 @@
 //!
 //! The generated code is committed, so a build needs no generator.
 //! `RECORD=1 cargo test -p smr-proto -F generator` writes it.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 // Only the test `generated` uses these, and Cargo would report them as unused.
 #[cfg(feature = "generator")]

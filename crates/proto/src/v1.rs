@@ -60,12 +60,8 @@ pub mod memory {
 /// What an application consists of. It must be the same at each start.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Declaration {
-    /// The lowest version that has all that the application needs. A host refuses a version that it does not
-    /// know, so no host ignores these fields:
-    ///    2   `atomic`
-    ///    3   `migrations`, a STREAM, and a command with `parameters` or `is_private`
-    ///    4   a command or a stream with `allow`
-    ///    5   a table with `indexes`, and a stream with `age_ms_max`
+    /// 5. A host refuses a higher version. It accepts a lower one only with `keeps_fields`, or with
+    /// `reads_samples` if the process knows `Sample.encodes_again`.
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The value of SMRCLOUD_TOKEN.
@@ -98,7 +94,8 @@ pub struct Declaration {
     /// with `own_memory`.
     #[prost(message, repeated, tag = "10")]
     pub migrations: ::prost::alloc::vec::Vec<Migration>,
-    /// Whether the process answers a Start with `sample`, and one with `only_decodes`.
+    /// Whether a type of the program can refuse a stored value or an argument. Only then does the host send a
+    /// Start with `sample` or with `only_decodes`.
     #[prost(bool, tag = "11")]
     pub reads_samples: bool,
     /// Whether a value that is read and written again keeps the stored fields that its type does not know.
@@ -258,7 +255,7 @@ pub struct Container {
     #[prost(message, optional, tag = "4")]
     pub stream: ::core::option::Option<Stream>,
     /// Makes a COUNTER a sequence, which takes only a `count` of 1. An atomic command does not keep it locked, and
-    /// its number stays used if the command has no other effect. A host before release 0.4.0 keeps a plain counter.
+    /// its number stays used if the command has no other effect.
     #[prost(bool, optional, tag = "5")]
     pub has_gaps: ::core::option::Option<bool>,
     /// Only for a TABLE with `json`, and the application must be `atomic`. At most 16, with different names.
@@ -509,7 +506,7 @@ pub struct Batch {
     pub reverse: bool,
     #[prost(message, repeated, tag = "3")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
-    /// Unless it is empty, the SDK converts each entry as the first of a run with the seed SHA-256(row_seed, key):
+    /// The SDK converts each entry as the first of a run with the seed SHA-256(row_seed, key):
     /// random numbers, ids and the agreed clock start again. Replicas may then put a row into different batches.
     #[prost(bytes = "vec", tag = "4")]
     pub row_seed: ::prost::alloc::vec::Vec<u8>,
@@ -522,7 +519,7 @@ pub struct Sample {
     #[prost(message, repeated, tag = "2")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
     /// Whether the run ends with `converted`: each value as its type encodes it again, without the fields that
-    /// the type does not know. An SDK before release 0.4.0 ends with a reply instead.
+    /// the type does not know.
     #[prost(bool, tag = "3")]
     pub encodes_again: bool,
 }
@@ -537,8 +534,7 @@ pub struct Step {
     /// replicas.
     #[prost(string, tag = "7")]
     pub failure_type: ::prost::alloc::string::String,
-    /// Whether the run wants `Result.earlier`. It sends no preview of such a Step. A host knows this field if it
-    /// names the rule `keep-fields`.
+    /// Whether the run wants `Result.earlier`. It sends no preview of such a Step.
     #[prost(bool, optional, tag = "8")]
     pub wants_earlier: ::core::option::Option<bool>,
     /// Without an end, the host answers with a Turn. The end releases all locks.
@@ -631,7 +627,7 @@ pub mod operation {
         /// An event for a stream, as JSON text of at most 256 KiB. It gets its number when the command commits.
         #[prost(bytes, tag = "16")]
         Append(::prost::alloc::vec::Vec<u8>),
-        /// Result: rows of a table with their keys, and `cursor`. A host before release 0.4.0 fails the command.
+        /// Result: rows of a table with their keys, and `cursor`.
         #[prost(message, tag = "17")]
         Query(super::Query),
     }

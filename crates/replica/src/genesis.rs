@@ -18,18 +18,17 @@ use smr_wire::ServiceId;
 use smr_wire::client::Contact;
 use smr_wire::codec::CodecError;
 
+use crate::parameters::FORMAT;
 use crate::parameters::config::Config;
 use crate::parameters::scheduling::{BadScheduling, Scheduling};
-use crate::parameters::version::{Outdated, Version};
 
 /// The first configuration with its stored bytes and their digest. The digest is never computed from the
-/// fields, so a later release may read the same bytes into another type.
+/// fields, so their types may change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Genesis {
     service: ServiceId,
     bytes: Vec<u8>,
     first: FirstConfiguration,
-    version: Version,
     /// The state with which the application begins, if that is not its own; see [`crate::initial_state`].
     initial: Option<Digest>,
 }
@@ -88,48 +87,34 @@ impl Deref for Genesis {
 }
 
 impl Genesis {
-    /// The genesis of a new service that begins at `version`. For [`Version::V0_1_0`] it has a form that
-    /// programs of earlier releases read.
-    pub fn new(first: FirstConfiguration, version: Version) -> Genesis {
-        let bytes = match version {
-            Version::V0_1_0 => smr_wire::encode(&first),
-            _ => form_3::write(&first, version, None),
-        };
-        Genesis::of(bytes, first, version, None)
+    /// The genesis of a new service.
+    pub fn new(first: FirstConfiguration) -> Genesis {
+        Genesis::of(form_3::write(&first, None), first, None)
     }
 
     /// As [`Genesis::new`], for an application that begins with the state of this digest.
-    pub fn with_state(first: FirstConfiguration, version: Version, initial: Digest) -> Genesis {
-        let bytes = match version {
-            Version::V0_1_0 => form_2::write(&first, &initial),
-            _ => form_3::write(&first, version, Some(initial)),
-        };
-        Genesis::of(bytes, first, version, Some(initial))
+    pub fn with_state(first: FirstConfiguration, initial: Digest) -> Genesis {
+        Genesis::of(form_3::write(&first, Some(initial)), first, Some(initial))
     }
 
-    /// Reads the stored bytes of a service.
+    /// Reads the stored bytes of a service. They name the service, so they are never converted.
     ///
     /// # Errors
-    /// They are no genesis, or name a version that this program does not follow.
+    /// They are no genesis, or name a format above [`FORMAT`].
     pub fn read(bytes: Vec<u8>) -> Result<Genesis, UnreadableGenesis> {
-        let (version, initial, first) = if let Some(fields) = form_3::read(&bytes)? {
+        let (initial, first) = if let Some(fields) = form_3::read(&bytes)? {
             fields
         } else if let Some((first, initial)) = form_2::read(&bytes)? {
-            (Version::V0_1_0, Some(initial), first)
+            (Some(initial), first)
         } else {
-            (Version::V0_1_0, None, smr_wire::decode(&bytes, bytes.len())?)
+            (None, smr_wire::decode(&bytes, bytes.len())?)
         };
-        Ok(Genesis::of(bytes, first, version, initial))
+        Ok(Genesis::of(bytes, first, initial))
     }
 
-    fn of(bytes: Vec<u8>, first: FirstConfiguration, version: Version, initial: Option<Digest>) -> Genesis {
+    fn of(bytes: Vec<u8>, first: FirstConfiguration, initial: Option<Digest>) -> Genesis {
         let service = ServiceId(Digest::of("SMRCLOUD-GENESIS-V1", &[&bytes]));
-        Genesis { service, bytes, first, version, initial }
-    }
-
-    /// The version of behaviour from the first slot on, until the log raises it.
-    pub fn version(&self) -> Version {
-        self.version
+        Genesis { service, bytes, first, initial }
     }
 
     /// The digest of the state with which the application begins. `None` if it begins with its own.
@@ -157,9 +142,6 @@ impl Genesis {
         }
         self.ceremony(0).validate()?;
         self.scheduling.config()?;
-        let confirm_max = (self.version >= Version::V0_4_0).into();
-        BadConfig::within("confirm", self.config.confirm.into(), 0, confirm_max)
-            .map_err(BadGenesis::Config)?;
         self.config.validate().map_err(BadGenesis::Config)
     }
 
@@ -186,12 +168,14 @@ impl Genesis {
 
 /// Reason why stored bytes are no genesis for this program.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum UnreadableGenesis {
     #[error(transparent)]
     Malformed(#[from] CodecError),
-    #[error(transparent)]
-    Outdated(#[from] Outdated),
+    #[error(
+        "the service was created in format {0}, and this program knows formats up to {FORMAT}: run it with a \
+         newer SMRCloud"
+    )]
+    Later(u16),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

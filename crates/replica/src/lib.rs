@@ -22,7 +22,7 @@
 //!   state         the replicated state, and its snapshots
 //!   membership    members, their keys and certificates
 //!   genesis       the first configuration
-//!   parameters    version, scheduler, settings    signed, witness
+//!   parameters    scheduler, settings             signed, witness
 //! ```
 //!
 //! # The loop that drives a replica
@@ -41,8 +41,6 @@
 //! - It must also be there before later slots reach the application, because they may rest on that vote.
 //! - Timers, signatures and further records do not wait. [`Gate`] holds back the other effects.
 //! - Before records are dropped ([`Effect::Prune`]), the records that replace them are on disk.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(
     missing_docs,
@@ -74,12 +72,12 @@ pub use interface::{effect, ended, gate, message, reads, status, swap, vitals};
 pub use membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };
-pub use parameters::{config, primary_choice, round_trips, scheduling, settings, tuning, version};
+pub use parameters::{FORMAT, config, primary_choice, round_trips, scheduling, settings, tuning};
 pub use recovery::{initial_state, rescue, restart, restore};
 pub use state::import;
 pub use state::{
     adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, reply_keys,
-    resharing, rights, sessions, settling, snapshot, staging, state_size, system, timers, web,
+    resharing, rights, sessions, snapshot, staging, state_size, system, timers, web,
 };
 
 pub use config::Config;
@@ -104,7 +102,6 @@ pub use orders::scheduler::NewScheduling;
 pub use orders::settings::NewSettings;
 pub use orders::stage::Stage;
 pub use orders::timers::TimerOrder;
-pub use orders::upgrade::Upgrade;
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
 pub use replica::{CannotResume, Dump, Found, Offline, Replica};
@@ -117,5 +114,4 @@ pub use secrets::{KeyChange, Secrets};
 pub use settings::{AgreedSettings, Settings};
 pub use snapshot::Snapshot;
 pub use status::{Flaw, Halt, Phase, Status};
-pub use version::Version;
 pub use zone::{ZoneGrant, ZoneReadmission};

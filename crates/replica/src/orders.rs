@@ -23,7 +23,6 @@ pub mod settings;
 pub mod stage;
 pub mod time;
 pub mod timers;
-pub mod upgrade;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
@@ -31,14 +30,10 @@ use smr_crypto::PublicKey;
 use smr_wire::ServiceId;
 
 use crate::genesis::Genesis;
-use crate::parameters::version::Version;
 use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
 
 /// The rules of one kind of order. [`Order::apply`] checks the signature.
 pub(crate) trait Kind {
-    /// The first version under which all replicas know this order. Before it, the order has no effect.
-    fn since(&self) -> Version;
-
     /// Whether the order has no effect in `state`, nor in a later one. This must be true once it has taken
     /// effect, or a faulty replica could have it applied again.
     fn is_obsolete(&self, state: &SystemState) -> bool;
@@ -64,7 +59,6 @@ macro_rules! orders {
         #[borsh(use_discriminant = true)]
         #[serde(rename_all = "snake_case")]
         #[repr(u8)]
-        #[non_exhaustive]
         pub enum Order {
             $($variant(Box<$type>) = $tag,)+
         }
@@ -93,9 +87,8 @@ macro_rules! orders {
 }
 
 // The number is the first byte of the entry in the log, which no `SystemCommand` may have too. New orders
-// count on from 64.
+// count on from 64. Stored logs may have entries with the numbers 2, 6, 7 and 17, which have no effect.
 orders! {
-    Upgrade(upgrade::Upgrade) = 6,
     Release(crate::state::programs::Release) = 8,
     Settings(settings::NewSettings) = 9,
     Reconfigure(crate::membership::reconfiguration::Reconfiguration) = 11,
@@ -123,8 +116,7 @@ impl Order {
     /// Applies an order that the log has delivered. `None` if it has no effect now.
     pub fn apply(&self, state: &mut SystemState, genesis: &Genesis) -> Option<Applied> {
         let kind = self.kind();
-        let counts = state.version >= kind.since()
-            && !kind.is_obsolete(state)
+        let counts = !kind.is_obsolete(state)
             && kind.is_valid(genesis)
             && self.verify(genesis.service(), &state.configurations.current().administrator);
         if counts { kind.apply(state, genesis) } else { None }
@@ -149,7 +141,8 @@ mod tests {
         fn knows<T: BorshDeserialize>(tag: u8) -> bool {
             !T::try_from_slice(&[tag]).is_err_and(|error| error.to_string().contains("variant tag"))
         }
-        assert!(knows::<Order>(6) && knows::<SystemCommand>(7));
+        assert!(knows::<Order>(8) && knows::<SystemCommand>(1));
+        assert!(![2, 6, 7, 17].into_iter().any(|tag| knows::<Order>(tag) || knows::<SystemCommand>(tag)));
         for tag in 0..=u8::MAX {
             assert!(!(knows::<Order>(tag) && knows::<SystemCommand>(tag)), "{tag}");
         }

@@ -1,4 +1,4 @@
-//! The parameters of a service: its version, its scheduler, and its limits and timeouts.
+//! The parameters of a service: its scheduler, its limits and its timeouts.
 
 pub mod config;
 pub mod primary_choice;
@@ -6,4 +6,7 @@ pub mod round_trips;
 pub mod scheduling;
 pub mod settings;
 pub mod tuning;
-pub mod version;
+
+/// The number with which each stored state and each new genesis begins. This program reads no state with
+/// another one: the crate `migrate` converts those.
+pub const FORMAT: u16 = 12;

@@ -8,6 +8,7 @@ mod checkpoints;
 mod client;
 mod configuration;
 mod confirming;
+mod converted_state;
 mod cosigning;
 mod demand;
 mod dump;
@@ -38,10 +39,10 @@ mod replay;
 mod reply_expiry;
 mod reply_keys;
 mod restart;
+mod result_comparison;
 mod rollback_detection;
 mod scheduler;
 mod settings;
-mod settling;
 mod share_erasure;
 mod share_timeout;
 mod state_repair;
@@ -92,8 +93,8 @@ use self::pushes::Subscribers;
 use self::reads::Reading;
 use self::replay::Replaying;
 use self::restart::Restarting;
+use self::result_comparison::Comparing;
 use self::rollback_detection::RollbackDetection;
-use self::settling::{Cases, Comparing};
 use self::share_timeout::Awaiting;
 use self::state_repair::{Healed, Healing};
 pub use self::stored_snapshots::{CannotResume, Found};
@@ -114,7 +115,6 @@ use crate::parameters::primary_choice::PrimaryChoice;
 use crate::parameters::round_trips::RoundTrips;
 use crate::parameters::scheduling::Scheduling;
 use crate::parameters::settings::Settings;
-use crate::parameters::version::Version;
 use crate::replica::key_generation::{Voice, Wants};
 use crate::replies::demand::Demand;
 use crate::replies::quota::Quota;
@@ -124,7 +124,6 @@ use crate::replies::waiting::Waiting;
 use crate::replies::{Blocks, Member, Shares, Statement};
 use crate::state::confirmation::Stop;
 use crate::state::sessions::Key;
-use crate::state::settling::Settled;
 use crate::state::system::{SystemCommand, SystemState};
 
 #[derive(Clone, Debug)]
@@ -222,7 +221,6 @@ pub struct Replica {
     on_demand: CheckpointOnDemand,
     orders: Vec<PendingOrder>,
     confirming: Confirming,
-    cases: Cases,
     comparing: Comparing,
     releasing: Releasing,
     swapping: Swapping,
@@ -252,8 +250,6 @@ struct Executing {
     members: Vec<Member>,
     /// Digest of the log up to the slot.
     history: Digest,
-    /// What the slot decides on earlier commands.
-    settled: Vec<Settled>,
     /// The waiting commands that it stops.
     stops: Vec<Stop>,
     /// The steady time of the slot, for idempotency keys.
@@ -261,8 +257,6 @@ struct Executing {
     /// The time that its commands see.
     agreed_time: Timestamp,
     lookups: idempotency::Lookups,
-    /// The version under which the slot runs.
-    version: Version,
 }
 
 impl Replica {
@@ -310,9 +304,6 @@ impl Replica {
         verifier: Arc<Verifier>,
     ) -> Replica {
         assert!(group.contains(me), "replica {me} is not in a group of {}", group.size());
-        if genesis.version() >= Version::V0_2_0 {
-            verifier.verify_together();
-        }
         let votes = incarnations.votes(me, &group);
         let faults = group.faults;
         let local =
@@ -378,7 +369,6 @@ impl Replica {
             on_demand: CheckpointOnDemand::default(),
             orders: Vec::new(),
             confirming: Confirming::default(),
-            cases: Cases::at(genesis.version()),
             comparing: Comparing::default(),
             releasing: Releasing::default(),
             swapping: Swapping::default(),
@@ -466,13 +456,10 @@ impl Replica {
             Event::Secrets(secrets) => self.on_secrets(secrets),
             Event::Dealt(answer) => self.on_dealt(answer),
             Event::Timer(timer) => self.on_timer(timer, clock),
-            Event::Executed { slot, outcomes, late, results, end } => {
-                self.on_executed(slot, Report { outcomes, late, results }, end);
+            Event::Executed { slot, outcomes, late, results, words, end } => {
+                self.on_executed(slot, Report { outcomes, late, results, words }, end);
             }
             Event::Stuck { slot, observed } => self.on_stuck(slot, observed),
-            Event::Slow(computing) => self.on_computing(computing, false),
-            Event::Endless(computing) => self.on_computing(computing, true),
-            Event::Result { slot, which, result } => self.on_result(slot, &which, result),
             Event::Growth(growth) => self.on_growth(growth),
             Event::Starving => {
                 self.note_starving();
@@ -520,7 +507,6 @@ impl Replica {
         };
         Status {
             phase,
-            version: self.system.version,
             agreed: self.system.configurations.current().agreed.settings.clone(),
             scheduling: self.system.configurations.current().scheduling.clone(),
             next_agreed: self.system.configurations.last().agreed.clone(),
@@ -558,14 +544,7 @@ impl Replica {
             replay_differs: self.replaying.difference().or(self.confirming.difference()).cloned(),
             fetched: self.transfer.progress(),
             halted: self.halted.clone(),
-            program_faults: self
-                .system
-                .settling
-                .faults()
-                .chain(self.system.confirmation.faults())
-                .cloned()
-                .collect(),
-            compares: self.compares(),
+            program_faults: self.system.confirmation.faults().cloned().collect(),
             tuned: self.tuned(),
         }
     }
@@ -575,16 +554,15 @@ impl Replica {
         ordering.installed && ordering.primary == self.local.me
     }
 
-    /// Whether this replica is the primary, and others can take over. They know the message since
-    /// [`Version::V0_2_0`], and end as well if the service finishes.
+    /// Whether this replica is the primary, and others can take over. They end as well if the service
+    /// finishes.
     pub fn may_resign(&self) -> bool {
-        self.is_primary() && self.system.version >= Version::V0_2_0 && !self.finishing.is_asked()
+        self.is_primary() && !self.finishing.is_asked()
     }
 
-    /// Peers send heartbeats, and know the report, since [`Version::V0_4_0`]. They all end if the service
-    /// finishes, or if a release replaces their processes.
+    /// All peers end if the service finishes, or if a release replaces their processes.
     fn reports_absences(&self) -> bool {
-        self.system.version >= Version::V0_4_0 && !self.finishing.is_asked() && !self.replaces_process()
+        !self.finishing.is_asked() && !self.replaces_process()
     }
 
     /// Whether this replica waits for the beginning of another view.
@@ -680,7 +658,6 @@ impl Replica {
             }
             EngineEffect::Decide { slot, batch } => {
                 self.count_load(&batch);
-                self.foresee(slot, &batch);
                 self.decided.push_back((slot, batch));
                 self.admit_decided();
             }
@@ -758,9 +735,7 @@ impl Replica {
     /// Hands a message to the ordering, unless the sender's signature was checked against the voters of an
     /// earlier configuration.
     fn on_ordering(&mut self, message: Verified<smr_consensus::Message>) {
-        if message.configuration() == self.local.group.configuration
-            && let Some(message) = message.keep_forwarded(|entry| self.is_readable_by_all(entry))
-        {
+        if message.configuration() == self.local.group.configuration {
             self.inbox.push_back(EngineEvent::Message(message));
         }
     }

@@ -40,7 +40,7 @@ pub enum Statement {
     Block(Slot),
     /// The contacts of an epoch, issued at an agreed time.
     Endpoints(Epoch, Timestamp),
-    /// So many reply keys of an epoch. Known since [`crate::Version::V0_4_0`].
+    /// So many reply keys of an epoch.
     ReplyKeys(Epoch, u16),
 }
 
@@ -92,10 +92,6 @@ const MEMBER_BYTES: u64 = 384;
 /// Bytes of the latest blocks that stay however old they are.
 const UNEXPIRING_BYTES: u64 = 16 << 20;
 
-/// The replies of a block that repeat the outcome of another command with their idempotency key: the index of
-/// each, and that command.
-pub type Copies = BTreeMap<usize, CommandId>;
-
 /// The replies of a block that answer an envelope, by their index.
 pub type Questions = BTreeMap<usize, Question>;
 
@@ -103,7 +99,6 @@ pub type Questions = BTreeMap<usize, Question>;
 #[derive(Clone, Debug)]
 pub struct Block {
     members: Vec<Member>,
-    copies: Copies,
     questions: Questions,
     bytes: u64,
     tree: merkle::Tree,
@@ -146,7 +141,6 @@ impl Block {
         let tree = merkle::Tree::new(leaves);
         Block {
             members,
-            copies: Copies::new(),
             questions,
             bytes,
             tree,
@@ -156,12 +150,6 @@ impl Block {
             is_checked: false,
             period: 0,
         }
-    }
-
-    /// Notes which replies are copies, so that a correction reaches them.
-    #[must_use]
-    pub fn with(self, copies: Copies) -> Block {
-        Block { copies, ..self }
     }
 
     /// Whether an envelope asks for the signature of the service.
@@ -397,37 +385,6 @@ impl Blocks {
         self.blocks.get(&slot).is_some_and(|block| block.proof.is_some())
     }
 
-    /// Replaces the outcome of a command in all blocks from `first` on, since later ones may repeat it.
-    /// Returns the slots in which it was another one. These blocks need a new proof.
-    pub fn correct(&mut self, first: Slot, key: &Key, outcome: &Outcome) -> Vec<Slot> {
-        let state = MemberState::Ended(outcome.clone());
-        let is_wrong = |block: &Block, index: usize| {
-            let member = &block.members[index];
-            let about = block.copies.get(&index).unwrap_or(&member.about);
-            let is_refused = matches!(member.state, MemberState::Ended(Outcome::Refused(_)));
-            // Another gateway may have brought the repeat of an envelope.
-            let client = if block.copies.contains_key(&index) { key.0 } else { member.client };
-            (client, *about) == *key && member.state != state && !is_refused
-        };
-        let mut corrected = Vec::new();
-        for (slot, block) in self.blocks.range_mut(first..) {
-            let wrong: Vec<usize> =
-                (0..block.members.len()).filter(|index| is_wrong(block, *index)).collect();
-            if wrong.is_empty() {
-                continue;
-            }
-            let before = block.bytes;
-            let mut members = std::mem::take(&mut block.members);
-            wrong.into_iter().for_each(|index| members[index].state = state.clone());
-            let copies = std::mem::take(&mut block.copies);
-            let questions = std::mem::take(&mut block.questions);
-            *block = Block { period: block.period, copies, ..Block::close(members, questions) };
-            self.bytes = self.bytes + block.bytes - before;
-            corrected.push(*slot);
-        }
-        corrected
-    }
-
     /// Drops all blocks, since another state is installed after `slot`.
     pub fn reset(&mut self, slot: Slot) {
         self.blocks.clear();
@@ -449,10 +406,10 @@ pub struct Shares {
     inherited: Vec<(Statement, ReplicaId)>,
 }
 
-/// A share, with the digest that it covers. That is unknown if the author follows an earlier version.
+/// A share, with the digest that it covers.
 #[derive(Clone, Copy, Debug)]
 struct Share {
-    digest: Option<Digest>,
+    digest: Digest,
     /// `None` if the author only agrees on the digest.
     share: Option<SignatureShare>,
     /// Made with the reply key of the author, and not verified.
@@ -469,15 +426,8 @@ pub struct Enough {
 }
 
 impl Shares {
-    /// Adds a share. Only the first one of a replica for a statement and digest counts. Without a digest, the
-    /// last one counts, because a restart can change what a slot holds.
-    pub fn add(
-        &mut self,
-        statement: Statement,
-        author: ReplicaId,
-        digest: Option<Digest>,
-        share: SignatureShare,
-    ) {
+    /// Adds a share. Only the first one of a replica for a statement and digest counts.
+    pub fn add(&mut self, statement: Statement, author: ReplicaId, digest: Digest, share: SignatureShare) {
         if self.faulty.contains(&author) {
             return;
         }
@@ -486,19 +436,19 @@ impl Shares {
 
     /// Notes that `author` agrees on the digest of a statement, although it has no share for it.
     pub fn agree(&mut self, statement: Statement, author: ReplicaId, digest: Digest) {
-        self.note(statement, author, Share { digest: Some(digest), share: None, signature: None });
+        self.note(statement, author, Share { digest, share: None, signature: None });
     }
 
     /// Notes that `author` agrees on the digest of a block, with the signature of its reply key.
     pub fn cosign(&mut self, slot: Slot, author: ReplicaId, digest: Digest, signature: Signature) {
-        let said = Share { digest: Some(digest), share: None, signature: Some(signature) };
+        let said = Share { digest, share: None, signature: Some(signature) };
         self.note(Statement::Block(slot), author, said);
     }
 
     /// The signatures of reply keys on this digest of a block.
     pub fn signatures(&self, slot: Slot, digest: Digest) -> impl Iterator<Item = (ReplicaId, Signature)> {
         let all = self.shares.get(&Statement::Block(slot)).into_iter().flatten();
-        all.filter(move |(_, said)| said.digest == Some(digest))
+        all.filter(move |(_, said)| said.digest == digest)
             .filter_map(|(author, said)| Some((*author, said.signature?)))
     }
 
@@ -511,7 +461,7 @@ impl Shares {
 
     fn note(&mut self, statement: Statement, author: ReplicaId, share: Share) {
         let known = self.shares.entry(statement).or_default().entry(author).or_insert(share);
-        if known.digest.is_none() || known.digest != share.digest {
+        if known.digest != share.digest {
             *known = share;
         } else {
             known.share = known.share.or(share.share);
@@ -534,7 +484,7 @@ impl Shares {
     /// Whether `author` agrees on this digest of a statement.
     pub fn agrees(&self, statement: Statement, author: ReplicaId, digest: Digest) -> bool {
         let said = self.shares.get(&statement).and_then(|shares| shares.get(&author));
-        said.is_some_and(|said| said.digest.is_none_or(|covered| covered == digest))
+        said.is_some_and(|said| said.digest == digest)
     }
 
     /// The replicas that agree on this digest of a statement, each with its share if it has signed.
@@ -544,14 +494,14 @@ impl Shares {
         digest: Digest,
     ) -> impl Iterator<Item = (ReplicaId, Option<&SignatureShare>)> {
         let all = self.shares.get(&statement).into_iter().flatten();
-        all.filter(move |(_, said)| said.digest.is_none_or(|covered| covered == digest))
+        all.filter(move |(_, said)| said.digest == digest)
             .map(|(author, said)| (*author, said.share.as_ref()))
     }
 
     /// The share of `author` on a statement with this digest.
     pub fn of(&self, statement: Statement, author: ReplicaId, digest: Digest) -> Option<SignatureShare> {
         let share = self.shares.get(&statement)?.get(&author)?;
-        share.share.filter(|_| share.digest.is_none_or(|covered| covered == digest))
+        share.share.filter(|_| share.digest == digest)
     }
 
     /// Starts to combine the shares on a statement with this digest, and returns them. `None` if there are

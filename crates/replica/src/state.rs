@@ -14,7 +14,6 @@ pub mod resharing;
 pub mod rights;
 pub(crate) mod sections;
 pub mod sessions;
-pub mod settling;
 mod shared;
 pub mod snapshot;
 pub mod staging;

@@ -4,7 +4,6 @@
 //!
 //! ```text
 //!   slot executed --> recent: a hash for each command --stable checkpoint--> older: one hash for the slot
-//!   a verdict changes results --> void: the slots from the command's to the deciding one
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,9 +19,6 @@ use smr_wire::Slot;
 /// Most slots below the stable checkpoint whose digests a replica can confirm. Each takes 16 bytes.
 const OLDER_MAX: usize = 1 << 17;
 
-/// Most verdicts that a replica remembers for confirmations.
-const VERDICTS_MAX: usize = 256;
-
 /// Most digests that a replica asks its peers to confirm.
 const ASKED_MAX: usize = 4096;
 
@@ -36,7 +32,6 @@ pub struct Witness {
     recent: BTreeMap<Slot, Results>,
     /// Digests of earlier slots, in ascending order.
     older: VecDeque<(Slot, u64)>,
-    void: VecDeque<RangeInclusive<Slot>>,
 }
 
 impl Witness {
@@ -52,9 +47,7 @@ impl Witness {
 
     /// Stores the results of a slot, in the place of earlier ones.
     pub fn add(&mut self, results: Results) {
-        if !self.is_void(results.slot) {
-            self.recent.insert(results.slot, results);
-        }
+        self.recent.insert(results.slot, results);
     }
 
     /// Drops the digests of `slots`. Returns the record that does so on disk, if there were any.
@@ -64,16 +57,6 @@ impl Witness {
         self.older.retain(|(slot, _)| !slots.contains(slot));
         let (first, last) = slots.into_inner();
         (self.recent.len() + self.older.len() < before).then_some(Record::Retracted { first, last })
-    }
-
-    /// Notes that a verdict has changed what `slots` did. The log repeats it after a restart, so it needs no
-    /// record.
-    pub fn void(&mut self, slots: RangeInclusive<Slot>) {
-        self.recent.retain(|slot, _| !slots.contains(slot));
-        self.void.push_back(slots);
-        if self.void.len() > VERDICTS_MAX {
-            self.void.pop_front();
-        }
     }
 
     /// Drops the results of other programs than this one.
@@ -113,18 +96,11 @@ impl Witness {
             .collect()
     }
 
-    /// The slot up to which this replica has the same `digests` as a peer, or knows that they are void. A
-    /// missing digest confirms nothing.
+    /// The slot up to which this replica has the same `digests` as a peer. A missing digest confirms
+    /// nothing.
     pub fn confirms(&self, digests: &[(Slot, u64)]) -> Slot {
-        let is_other =
-            |(slot, digest): &&(Slot, u64)| self.digest(*slot) != Some(*digest) && !self.is_void(*slot);
+        let is_other = |(slot, digest): &&(Slot, u64)| self.digest(*slot) != Some(*digest);
         digests.iter().take(ASKED_MAX).find(is_other).map_or(ALL_SLOTS, |(slot, _)| slot.minus(1))
-    }
-
-    /// The slots of a peer's `digests` for which this replica has the same one.
-    pub(crate) fn shared(&self, digests: &[(Slot, u64)]) -> Vec<Slot> {
-        let is_equal = |(slot, digest): &&(Slot, u64)| self.digest(*slot) == Some(*digest);
-        digests.iter().take(ASKED_MAX).filter(is_equal).map(|(slot, _)| *slot).collect()
     }
 
     /// The results that can be compared, in the order of their slots.
@@ -135,10 +111,6 @@ impl Witness {
     fn digest(&self, slot: Slot) -> Option<u64> {
         let older = || self.older.binary_search_by_key(&slot, |(slot, _)| *slot).ok();
         self.recent.get(&slot).map(digest_of).or_else(|| Some(self.older[older()?].1))
-    }
-
-    fn is_void(&self, slot: Slot) -> bool {
-        self.void.iter().any(|slots| slots.contains(&slot))
     }
 }
 
@@ -156,8 +128,7 @@ pub struct Difference {
 pub enum DifferenceKind {
     /// The command gives another reply, or writes other values.
     Result,
-    /// The command ended before. Now it has computed for [`crate::config::ENDLESS_MS`], or waits for commands
-    /// that the log does not have.
+    /// The command ended before. Now it exceeds its time, or waits for commands that the log does not have.
     Endless,
 }
 
@@ -232,16 +203,6 @@ mod tests {
             assert_eq!(confirms(&[(3, 1), (5, 9), (7, 3)]), Slot(4));
             assert_eq!(confirms(&[(5, 2), (7, 3)]), Slot(2), "it has fetched a state after slot 3");
         }
-    }
-
-    #[test]
-    fn a_verdict_voids_the_digests_from_its_command_to_the_deciding_slot() {
-        let mut witness = of(&[(2, 1), (3, 1), (4, 1)]);
-        witness.void(Slot(3)..=Slot(5));
-        [5, 6].into_iter().for_each(|slot| witness.add(results(slot, 1)));
-        let compared = (2..=6).filter(|slot| witness.commands(Slot(*slot), &HISTORY).is_some());
-        assert_eq!(compared.collect::<Vec<_>>(), [2, 6]);
-        assert_eq!(witness.confirms(&of(&[(3, 9), (5, 9), (6, 9)]).digests(Slot(0))), Slot(5));
     }
 
     #[test]

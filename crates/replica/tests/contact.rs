@@ -8,16 +8,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use smr_app::state::{Chunk, Section, Taken};
-use smr_app::{CommandFault, CommandOutcome, SlotRules, SlotWork};
+use smr_app::{CommandFault, CommandOutcome, SlotWork};
 use smr_consensus::{Config as OrderingConfig, Entry, EntryBody, ProtocolName};
 use smr_crypto::{IdentityKey, Verifier};
 use smr_replica::ConnectionId;
 use smr_replica::effect::Observation;
 use smr_replica::status::{Flaw, Halt};
-use smr_replica::version::Outdated;
 use smr_replica::{
     Config, Effect, Event, FirstConfiguration, Genesis, Input, NewRights, Replica, Right, Rights, Snapshot,
-    Timer, Upgrade, Version,
+    Timer,
 };
 use smr_wire::client::{BadCertificate, CommandId, EXPIRED, NO_RIGHTS, TimedCommand};
 use smr_wire::frames::Accepts;
@@ -36,8 +35,6 @@ struct Bench {
     reply_bytes: usize,
     /// Slots that wait while the test holds up execution.
     held: Option<VecDeque<SlotWork>>,
-    /// The rules of the last slot.
-    rules: SlotRules,
     /// Whether the runtime answers [`Effect::Checkpoint`] at once.
     checkpoints: bool,
     stable: Vec<Slot>,
@@ -47,16 +44,12 @@ struct Bench {
 
 impl Bench {
     fn new(config: Config) -> Bench {
-        Bench::at(Version::LATEST, config)
+        Bench::under(ProtocolName::Solo, config)
     }
 
-    fn at(version: Version, config: Config) -> Bench {
-        Bench::under(ProtocolName::Solo, version, config)
-    }
-
-    fn under(protocol: ProtocolName, version: Version, config: Config) -> Bench {
+    fn under(protocol: ProtocolName, config: Config) -> Bench {
         let first = FirstConfiguration::clone(&crate::common::genesis(protocol, 0));
-        let genesis = Genesis::new(FirstConfiguration { config, ..first }, version);
+        let genesis = Genesis::new(FirstConfiguration { config, ..first });
         genesis.validate().expect("valid");
         let (incarnation, verifier) = (genesis.members[0].incarnation, Arc::new(Verifier::new(8)));
         let secrets = crate::common::secrets(0);
@@ -67,7 +60,6 @@ impl Bench {
             client: crate::common::key(50),
             reply_bytes: 1,
             held: None,
-            rules: SlotRules::default(),
             checkpoints: true,
             stable: Vec::new(),
             replies: Vec::new(),
@@ -81,7 +73,14 @@ impl Bench {
     fn executed(&self, work: &SlotWork) -> Event {
         let answer = |mark: &[u8]| CommandOutcome::Answer(mark.repeat(self.reply_bytes));
         let outcomes = work.commands.iter().map(|command| Some(answer(&command.command))).collect();
-        Event::Executed { slot: work.slot, outcomes, late: Vec::new(), results: vec![], end: None }
+        Event::Executed {
+            slot: work.slot,
+            outcomes,
+            late: Vec::new(),
+            results: vec![],
+            words: vec![],
+            end: None,
+        }
     }
 
     /// Whether a new client trusts the contact.
@@ -105,13 +104,6 @@ impl Bench {
         let request = Request::sign(&self.client, service, call);
         let entry = Entry::new(EntryBody::Client(request));
         self.handle(Event::Request { connection: ConnectionId(1), entry, accepts: Accepts::ServiceKey });
-    }
-
-    /// The administrator says that all replicas follow this version.
-    fn upgrade(&mut self, version: Version) {
-        let service = self.replica.system().endpoints.as_ref().expect("there is a key").service;
-        let administrator = crate::common::key(crate::common::ADMINISTRATOR);
-        self.handle(Event::Order(Upgrade::sign(&administrator, service, version).into()));
     }
 
     fn open(&mut self) -> SessionId {
@@ -145,16 +137,13 @@ impl Runtime for Bench {
 
     fn carry_out(&mut self, effect: Effect) -> Option<Event> {
         match effect {
-            Effect::Execute(work, rules) => {
-                self.rules = rules;
-                match &mut self.held {
-                    Some(held) => {
-                        held.push_back(work);
-                        None
-                    }
-                    None => Some(self.executed(&work)),
+            Effect::Execute(work) => match &mut self.held {
+                Some(held) => {
+                    held.push_back(work);
+                    None
                 }
-            }
+                None => Some(self.executed(&work)),
+            },
             Effect::Checkpoint { slot, .. } => self.checkpoints.then(|| checkpointed(slot)),
             Effect::Chunk { slot, turn, system, application } => {
                 let state = Ok(Snapshot::new(&system, application.sections().expect("sound")));
@@ -230,7 +219,14 @@ fn a_reply_without_room_stays_a_fault_when_the_command_is_repeated() {
     let outcomes = vec![Some(crowded_out), Some(CommandOutcome::Answer(b"2".to_vec()))];
     let next = |bench: &mut Bench| bench.held.as_mut().expect("held").pop_front().expect("a slot");
     let slot = next(&mut bench).slot;
-    bench.handle(Event::Executed { slot, outcomes, late: Vec::new(), results: vec![], end: None });
+    bench.handle(Event::Executed {
+        slot,
+        outcomes,
+        late: Vec::new(),
+        results: vec![],
+        words: vec![],
+        end: None,
+    });
     let first = bench.answered();
     assert!(matches!(&first[0].2, Outcome::Fault(why) if why.contains("has had its effect")), "{first:?}");
     // Later blocks push out the first one, so that the repeated request is ordered.
@@ -250,6 +246,7 @@ fn a_reply_without_room_stays_a_fault_when_the_command_is_repeated() {
         outcomes: Vec::new(),
         late: Vec::new(),
         results: vec![],
+        words: vec![],
         end: None,
     });
     let outcomes = |answers: Vec<(u64, Slot, Outcome)>| answers.into_iter().map(|answer| answer.2);
@@ -311,6 +308,7 @@ fn a_command_that_waited_and_was_woken_is_answered_whichever_slot_ends_first() {
         outcomes: vec![None, Some(answer("2"))],
         late: woken,
         results: vec![],
+        words: vec![],
         end: None,
     });
     bench.handle(Event::Executed {
@@ -318,6 +316,7 @@ fn a_command_that_waited_and_was_woken_is_answered_whichever_slot_ends_first() {
         outcomes: vec![None, Some(answer("4"))],
         late: vec![],
         results: vec![],
+        words: vec![],
         end: None,
     });
     assert_eq!(bench.answered().len(), 4);
@@ -436,6 +435,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
         outcomes: vec![None],
         late: vec![],
         results: vec![],
+        words: vec![],
         end: None,
     });
     bench.handle(Event::Executed {
@@ -443,6 +443,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
         outcomes: vec![Some(answer("2"))],
         late: vec![],
         results: vec![],
+        words: vec![],
         end: None,
     });
     let outcome = |text: &str| Outcome::Answer(text.into());
@@ -455,6 +456,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
         outcomes: vec![Some(answer("3"))],
         late: woken,
         results: vec![],
+        words: vec![],
         end: None,
     });
     let mut answers = bench.answered();
@@ -463,13 +465,9 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
 }
 
 #[test]
-fn a_session_is_closed_without_an_answer_once_the_service_has_that_version() {
-    let mut bench = Bench::at(Version::V0_1_0, Config::default());
+fn a_session_is_closed_without_an_answer() {
+    let mut bench = Bench::new(Config::default());
     let session = bench.open();
-    let slot = bench.replica.status().decided;
-    bench.ask(Call::Close { session });
-    assert_eq!(bench.replica.status().decided, slot, "release 0.1.0 could not read it in the log");
-    bench.upgrade(Version::V0_2_0);
     let slot = bench.replica.status().decided;
     bench.ask(Call::Close { session: SessionId(session.0 + 1) });
     assert_eq!(bench.replica.status().decided, slot, "a session that is not open takes no slot");
@@ -477,34 +475,6 @@ fn a_session_is_closed_without_an_answer_once_the_service_has_that_version() {
     assert_eq!((bench.replica.status().sessions, bench.replies.len(), bench.hints.len()), (0, 0, 0));
     bench.command(session, 1..=1);
     assert!(matches!(bench.answered()[..], [(1, _, Outcome::Refused(Refusal::SessionGone))]));
-}
-
-#[test]
-fn json_numbers_are_exact_from_version_10_on() {
-    use smr_app::host::JsonNumbers::{Exact, Rounded};
-    let mut bench = Bench::at(Version::V0_1_0, Config::default());
-    let session = bench.open();
-    let versions = [(Version::V0_1_0, Rounded), (Version::V0_2_0, Rounded), (Version::V0_3_0, Exact)];
-    for (number, (version, rule)) in (1..).zip(versions) {
-        bench.upgrade(version);
-        bench.command(session, number..=number);
-        assert_eq!(bench.rules.json_numbers, rule, "{version}");
-    }
-}
-
-#[test]
-fn a_replica_executes_nothing_behind_a_version_that_it_does_not_follow() {
-    for next in [Version(2), Version(8), Version(Version::LATEST.0 + 1)] {
-        let mut bench = Bench::at(Version::V0_1_0, Config::default());
-        let session = bench.open();
-        bench.command(session, 1..=1);
-        assert_eq!(bench.answered().len(), 1);
-        let executed = bench.replica.status().executed;
-        bench.upgrade(next);
-        assert_eq!(bench.replica.halted(), Some(&Halt::Outdated(Outdated(next))));
-        bench.command(session, 2..=2);
-        assert_eq!((bench.answered(), bench.replica.status().executed), (Vec::new(), executed));
-    }
 }
 
 impl Bench {
@@ -537,24 +507,7 @@ fn a_command_in_a_slot_after_its_deadline_is_not_executed_and_repeats_keep_their
     bench.timed(session, 2..=4, 5_000);
     assert_eq!(bench.outcomes(), [expired.clone(), expired, done]);
     bench.command(session, 5..=5);
-    assert_eq!(bench.outcomes(), [Outcome::Answer(vec![5])], "earlier clients send no deadlines");
-}
-
-#[test]
-fn deadlines_are_refused_before_their_version_and_have_passed_in_sessions_from_then() {
-    let mut bench = Bench::at(Version::V0_1_0, Config::default());
-    let session = bench.open();
-    let slot = bench.replica.status().decided;
-    bench.timed(session, 1..=1, u64::from(u32::MAX));
-    assert_eq!(
-        (bench.replica.status().decided, bench.hints.len()),
-        (slot, 1),
-        "not all replicas could read it"
-    );
-    bench.clock = Timestamp(1 << 40);
-    bench.upgrade(Version::V0_2_0);
-    bench.timed(session, 1..=1, u64::from(u32::MAX));
-    assert_eq!(bench.outcomes(), [Outcome::Fault(EXPIRED.into())]);
+    assert_eq!(bench.outcomes(), [Outcome::Answer(vec![5])], "a client need not send deadlines");
 }
 
 impl Bench {
@@ -570,15 +523,13 @@ impl Bench {
 
 #[test]
 fn a_revoked_client_gets_earlier_answers_again_and_none_of_its_new_commands_ever_runs() {
-    let mut bench = Bench::at(Version::V0_1_0, Config::default());
+    let mut bench = Bench::new(Config::default());
     let session = bench.open();
-    bench.restrict(1, None);
     bench.command(session, 1..=1);
     let (one, refused) = (Outcome::Answer(vec![1]), Outcome::Fault(NO_RIGHTS.into()));
-    assert_eq!(bench.outcomes(), std::slice::from_ref(&one), "the service has an earlier version");
+    assert_eq!(bench.outcomes(), std::slice::from_ref(&one));
 
-    bench.upgrade(Version::LATEST);
-    bench.handle(Event::Timer(Timer::Repeat));
+    bench.restrict(1, None);
     assert_eq!(bench.replica.status().rights.order, 1);
     bench.command(session, 1..=2);
     assert_eq!(bench.outcomes(), [one.clone(), refused.clone()]);
@@ -605,7 +556,7 @@ fn the_application_learns_which_commands_may_only_read() {
         bench.command(session, first..=first + 1);
         let held = bench.held.as_ref().expect("it was set");
         let work = held.iter().find(|work| !work.commands.is_empty()).expect("the commands are decided");
-        assert!(work.rulings.readers.iter().eq(&readers), "{right:?}");
+        assert!(work.rules.readers.iter().eq(&readers), "{right:?}");
         bench.execute_held();
     }
 }

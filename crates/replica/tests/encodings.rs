@@ -4,7 +4,6 @@ use std::path::Path;
 
 use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
 use smr_app::state::{Chunk, Section};
-use smr_app::{Place, Write};
 use smr_consensus::ProtocolName;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::trusted_core::AttestedDealing;
@@ -19,14 +18,13 @@ use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Programs, Release, Released};
 use smr_replica::reply_keys::{Announcement, Holder};
 use smr_replica::sessions::{LogPosition, Opening, Session};
-use smr_replica::settling::{Account, CommandRun, Finding, Report};
 use smr_replica::system::{SystemCommand, SystemState};
 use smr_replica::web::KeyReport;
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Config, FirstConfiguration, Genesis, Member, Membership, Message,
     NewAdministrator, NewPolicy, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate,
-    Reconfiguration, RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, Upgrade,
-    Version, ZoneGrant, ZoneReadmission,
+    Reconfiguration, RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, ZoneGrant,
+    ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::IdempotencyKey;
@@ -52,32 +50,30 @@ fn genesis() -> Genesis {
         incarnation: public(seed + 200),
         address: format!("10.0.0.{seed}:7000"),
     };
-    // Those of the first release, so that the recorded encodings stay.
+    // Not the defaults, so that the recorded encodings do not depend on them.
     let consensus = smr_consensus::Config {
         window_slots: 32,
         pipeline_slots: 2,
         backlog_slots_max: 64,
         ..smr_consensus::Config::default()
     };
-    Genesis::new(
-        FirstConfiguration {
-            name: "pin".into(),
-            application: "kv".into(),
-            protocol: ProtocolName::Pbft,
-            faults: 1,
-            members: (1..=4).map(member).collect(),
-            administrator: public(9),
-            durable: false,
-            scheduling: Scheduling::sequential(),
-            config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
-        },
-        Version(1),
-    )
+    let first = FirstConfiguration {
+        name: "pin".into(),
+        application: "kv".into(),
+        protocol: ProtocolName::Pbft,
+        faults: 1,
+        members: (1..=4).map(member).collect(),
+        administrator: public(9),
+        durable: false,
+        scheduling: Scheduling::sequential(),
+        config: Config { consensus, checkpoint_bytes: 64 << 20, ..Config::default() },
+    };
+    Genesis::read(smr_wire::encode(&first)).expect("a genesis in form 1")
 }
 
 /// A state with an entry of each kind.
-fn state(genesis: &Genesis, version: Version) -> SystemState {
-    let mut state = SystemState { version, ..SystemState::new(genesis) };
+fn state(genesis: &Genesis) -> SystemState {
+    let mut state = SystemState::new(genesis);
     let (client, session) =
         (ClientId(IdentityKey::from_seed(&[5; 32]).public()), SessionId::opened(Slot(1), 0));
     state.begin_slot(Slot(1), &Digest::of("PIN", &[b"batch"]), Timestamp(7));
@@ -101,13 +97,9 @@ fn encodings_are_unchanged() {
     let genesis = genesis();
     pins.add("genesis", &*genesis, hash);
     pins.add("genesis.service", &genesis.service(), hash);
-    let with_state = Genesis::with_state(FirstConfiguration::clone(&genesis), Version(1), Digest([7; 32]));
-    pins.add_bytes("genesis.with-state", with_state.bytes(), hash);
-    let at_10 = Genesis::new(FirstConfiguration::clone(&genesis), Version(10));
-    pins.add_bytes("genesis-10", at_10.bytes(), hash);
-    let with_state = Genesis::with_state(FirstConfiguration::clone(&genesis), Version(10), Digest([7; 32]));
-    pins.add_bytes("genesis-10.with-state", with_state.bytes(), hash);
-    pins.add("state-10.first", &SystemState::new(&at_10), hash);
+    let first = || FirstConfiguration::clone(&genesis);
+    pins.add_bytes("genesis.new", Genesis::new(first()).bytes(), hash);
+    pins.add_bytes("genesis.with-state", Genesis::with_state(first(), Digest([7; 32])).bytes(), hash);
 
     let checkpoint = Checkpoint { slot: Slot(8), digest: Digest::of("PIN", &[b"state"]) };
     let signature = Signature([2; 64]);
@@ -118,7 +110,6 @@ fn encodings_are_unchanged() {
     let leaf = merkle::leaf(&[1]);
     let chunks = [(1, vec![1, 2]), (3, vec![4])].map(|(place, bytes)| (place, Chunk::new(bytes))).to_vec();
     let messages = [
-        ("share", PeerMessage::Share { statement, share: SignatureShare([1; 96]) }),
         ("share-query", PeerMessage::ShareQuery { statement: endpoints }),
         ("checkpoint-vote", PeerMessage::CheckpointVote { checkpoint, signature }),
         ("stable", PeerMessage::Stable(certificate.clone())),
@@ -158,7 +149,6 @@ fn encodings_are_unchanged() {
     let commands = [
         ("ceremony", SystemCommand::Ceremony { attempt: 1, command: confirm }),
         ("fill", SystemCommand::Fill { end: Slot(3) }),
-        ("timers", SystemCommand::Timers { end: Slot(3) }),
         ("resized", SystemCommand::Resized { last: Slot(3) }),
         ("renew", SystemCommand::Renew { issued: Timestamp(7) }),
         ("rejoin", SystemCommand::Rejoin(readmission)),
@@ -169,15 +159,13 @@ fn encodings_are_unchanged() {
     }
 
     pins.add("state.first", &SystemState::new(&genesis), hash);
-    let first = state(&genesis, Version(1));
+    let first = state(&genesis);
     pins.add("state.history", &first.history, hash);
     pins.add("state.results", &first.results, hash);
     pins.add("state", &first, hash);
     let snapshot = Snapshot::new(&first, Section::of_all(&[Chunk::new(b"application".to_vec())]));
     pins.add("state.digest", &snapshot.digest(), hash);
 
-    let upgrade = Upgrade::sign(&administrator, genesis.service(), Version(2));
-    pins.add("system.upgrade", &Order::from(upgrade), hash);
     let builds = vec![Digest([1; 32]), Digest([2; 32])];
     let mut programs = Programs::default();
     programs.released.push(Released { from: Slot(9), number: 1, builds: builds.clone() });
@@ -186,21 +174,9 @@ fn encodings_are_unchanged() {
         let release = Release::sign(&administrator, genesis.service(), 1, begins, builds.clone());
         pins.add(&format!("release.{name}"), &release, hash);
     }
-    let timed = state(&genesis, Version(9)).sessions.iter().cloned().collect::<Vec<Session>>();
-    pins.add("session-9", &timed, hash);
+    let timed = state(&genesis).sessions.iter().cloned().collect::<Vec<Session>>();
+    pins.add("session", &timed, hash);
     let digest = Digest::of("PIN", &[b"block"]);
-    let place = Place { slot: Slot(4), position: 2, path: vec![1], history: digest };
-    let write = |value| Write { table: "t".into(), key: vec![7], value };
-    let about = CommandId { session: SessionId(1), number: RequestNumber(2) };
-    let command = Some((ClientId(IdentityKey::from_seed(&[5; 32]).public()), about));
-    let outcome = Outcome::Answer(b"one".to_vec());
-    let ended = Account::new(command, &outcome, vec![write(Some(vec![1])), write(None)]);
-    let findings = [("ended", Finding::Ended(ended)), ("endless", Finding::Endless)];
-    for (name, finding) in findings {
-        let run = CommandRun { block: Slot(5), place: place.clone() };
-        let report = Report { run, word: "book".into(), finding, differs: true };
-        pins.add(&format!("system.report-{name}"), &SystemCommand::Report(Box::new(report)), hash);
-    }
     let messages = [
         ("share-on", PeerMessage::ShareOn { statement, digest, share: SignatureShare([1; 96]) }),
         ("agrees", PeerMessage::Agrees { statement, digest }),
@@ -210,7 +186,6 @@ fn encodings_are_unchanged() {
             PeerMessage::ReadIndex { round: digest, configuration: ConfigurationNumber(2), slot: Slot(3) },
         ),
         ("results", PeerMessage::Results { first: Slot(3), hashes: vec![1, 2] }),
-        ("command-results", PeerMessage::CommandResults { slot: Slot(3), hashes: vec![3] }),
         ("history-query", PeerMessage::HistoryQuery { first: Slot(3), digests: vec![(Slot(3), 4)] }),
         ("history", PeerMessage::History { first: Slot(3), confirmed: Slot(4) }),
         ("probe", PeerMessage::Probe { nonce: 5 }),
@@ -240,7 +215,7 @@ fn encodings_are_unchanged() {
     let order = Reconfiguration::sign(&administrator, genesis.service(), number, next.voters(), next);
     let order = Box::new(order);
     pins.add("peer.reconfigured", &Message::Peer(PeerMessage::Reconfigured(order.clone())), hash);
-    let mut latest = state(&genesis, Version(9));
+    let mut latest = state(&genesis);
     latest.resharing.order = Some(order.clone());
     pins.add("system.reconfigure", &Order::Reconfigure(order), hash);
     let seed = |seed: u8| IdentityKey::from_seed(&[seed; 32]);
@@ -266,9 +241,9 @@ fn encodings_are_unchanged() {
     let erasure = Erasure { announced: [(ReplicaId(1), key)].into(), reused: [ReplicaId(2)].into() };
     let latest = SystemState { erasure, ..latest };
     let snapshot = Snapshot::new(&latest, Section::of_all(&[Chunk::new(b"application".to_vec())]));
-    pins.add("state-9.digest", &snapshot.digest(), hash);
+    pins.add("state.digest-with-orders", &snapshot.digest(), hash);
 
-    let (client, mut keyed) = (ClientId(core), state(&genesis, Version(10)).idempotency);
+    let (client, mut keyed) = (ClientId(core), state(&genesis).idempotency);
     let about = |number| CommandId { session: SessionId(1), number: RequestNumber(number) };
     for number in [1, 2] {
         let key = IdempotencyKey::of(&u64::to_le_bytes(number));
@@ -276,7 +251,7 @@ fn encodings_are_unchanged() {
     }
     keyed.end(about(1), &Outcome::Answer(b"ok".to_vec()), Timestamp(7), &genesis.config);
     keyed.seal(Slot(8), Timestamp(9));
-    pins.add("state-10.keys", &Section::flat(&keyed.sections()), hash);
+    pins.add("state.keys", &Section::flat(&keyed.sections()), hash);
     let order = Reversal::sign(&administrator, genesis.service(), Slot(8), "cents".to_owned());
     pins.add("system.reversal", &Order::from(order), hash);
     pins.add("system.timer-credit", &SystemCommand::TimerCredit { end: Slot(3), total: 8 }, hash);

@@ -2,8 +2,6 @@
 //!
 //! The crates of the control plane are compiled without optimisation. So all work for each row is here,
 //! behind functions that are not generic.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

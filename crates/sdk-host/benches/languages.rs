@@ -19,7 +19,7 @@ use prost::Message;
 use smr_app::state::{State, Table};
 use smr_app::{
     AnyHost, Application, CommandOutcome, Context, EventSink, Host, HostCommand, HostConfig, HostEvent,
-    Rulings, SlotWork,
+    SlotRules, SlotWork,
 };
 use smr_crypto::{Digest, PublicKey};
 use smr_sdk_host::{Launch, Remote, Transport};
@@ -58,8 +58,8 @@ fn measure(language: &str) {
         dir,
         transport: Transport::Unix,
         builds: smr_sdk_host::Builds::One,
-        rules: smr_sdk_host::Rules::ALL,
-        variables: smr_sdk_host::Rules::ALL.variables(&[].into()),
+        secret: None,
+        variables: smr_sdk_host::variables(None, &[].into()),
     };
     let mut stub = Hosted::new(|config, sink| Remote::start(launch).unwrap().host(config, sink).unwrap());
     let (stub_id, echo_id) = (stub.execute(["pid".to_owned()]).parse().unwrap(), echo.process.id().unwrap());
@@ -141,12 +141,10 @@ impl Hosted {
     fn execute(&mut self, commands: impl IntoIterator<Item = String>) -> String {
         let command =
             |text: String| HostCommand { caller: ClientId(PublicKey([0; 32])), command: text.into() };
-        let (commands, rulings) = (commands.into_iter().map(command).collect(), Rulings::default());
+        let (commands, rules) = (commands.into_iter().map(command).collect(), SlotRules::default());
         self.slot = self.slot.next();
         let (slot, time, seed) = (self.slot, Timestamp(0), Digest::default());
-        self.host
-            .execute(SlotWork { slot, time, seed, commands, timers: false, fill: true, rulings })
-            .unwrap();
+        self.host.execute(SlotWork { slot, time, seed, commands, timers: false, fill: true, rules }).unwrap();
         let Ok(HostEvent::Executed { mut outcomes, .. }) = self.events.recv() else { panic!("no slot") };
         let Some(CommandOutcome::Answer(reply)) = outcomes.pop().flatten() else { panic!("no reply") };
         String::from_utf8(reply).unwrap()

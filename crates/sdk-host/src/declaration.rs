@@ -3,7 +3,6 @@
 pub(crate) mod indexes;
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use smr_app::host::ATOMIC_NEEDS_STATE;
@@ -16,11 +15,6 @@ use smr_wire::web::Allow;
 
 use crate::import_schemas::RowSchemas;
 use crate::limits::{DECLARED_MAX, NAME_BYTES_MAX};
-use crate::rules::Rules;
-
-/// The versions of the protocol. The second one adds `atomic`, the third typed commands, migrations and
-/// streams, the fourth `allow`, the fifth indexes and the age of events.
-const VERSIONS: RangeInclusive<u32> = 1..=5;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Declared {
@@ -32,10 +26,10 @@ pub(crate) struct Declared {
     pub(crate) exposed: Vec<smr_commands::Stream>,
     pub(crate) row_schemas: RowSchemas,
     pub(crate) keeper: Keeper,
-    pub(crate) rules: Rules,
     pub(crate) is_atomic: bool,
     /// With different names, and of known kinds.
     pub(crate) migrations: Vec<Migration>,
+    /// Whether the program has types that can refuse a stored value or an argument.
     pub(crate) reads_samples: bool,
     pub(crate) keeps_fields: bool,
 }
@@ -49,23 +43,10 @@ pub(crate) enum Keeper {
 }
 
 impl Declared {
-    pub(crate) fn new(declaration: Declaration, builds: Builds, rules: Rules) -> Result<Declared, String> {
+    pub(crate) fn new(declaration: Declaration, builds: Builds) -> Result<Declared, String> {
         let checked_indexes = indexes::check(&declaration);
-        let Declaration {
-            version,
-            name,
-            commands,
-            mut containers,
-            has_fallback,
-            own_memory,
-            atomic,
-            schemas,
-            ..
-        } = declaration;
-        if !VERSIONS.contains(&version) {
-            let latest = VERSIONS.end();
-            return Err(format!("its SDK speaks version {version} of the protocol, and smrcloud {latest}"));
-        }
+        let Declaration { name, commands, mut containers, has_fallback, own_memory, atomic, schemas, .. } =
+            declaration;
         if atomic && own_memory {
             return Err(ATOMIC_NEEDS_STATE.to_owned());
         }
@@ -82,11 +63,7 @@ impl Declared {
             exposed.extend(checked.map_err(|why| format!("stream `{}`: {why}", stream.name))?);
         }
         check_migrations(&declaration.migrations, keeper)?;
-        let others = match (has_fallback, version) {
-            (false, _) => Others::Refused,
-            (true, ..=2) => Others::AllPassed,
-            (true, _) => Others::Passed,
-        };
+        let others = if has_fallback { Others::Passed } else { Others::Refused };
         let commands = commands.into_iter().map(command).collect::<Result<_, _>>()?;
         let (streams, schemas) = (exposed.clone(), schemas.into_iter().collect());
         Ok(Declared {
@@ -98,12 +75,11 @@ impl Declared {
                 others,
                 builds,
             })?
-            .with_strictness(rules.is_strict),
+            .with_strictness(true),
             row_schemas: RowSchemas::take(&mut containers),
             containers,
             exposed,
             keeper,
-            rules,
             is_atomic: atomic,
             migrations: declaration.migrations,
             reads_samples: declaration.reads_samples,
@@ -211,14 +187,13 @@ mod tests {
     #[test]
     fn a_declaration_that_the_host_cannot_follow_is_refused_with_the_reason() {
         let containers = vec![Container { name: "slots".to_owned(), ..Container::default() }];
-        let good = Declaration { version: 1, name: "a".to_owned(), containers, ..Declaration::default() };
-        assert_eq!(Declared::new(good.clone(), Builds::One, Rules::ALL).unwrap().keeper, Keeper::Host);
+        let good = Declaration { name: "a".to_owned(), containers, ..Declaration::default() };
+        assert_eq!(Declared::new(good.clone(), Builds::One).unwrap().keeper, Keeper::Host);
         let refusal = |change: fn(&mut Declaration)| {
             let mut declaration = good.clone();
             change(&mut declaration);
-            Declared::new(declaration, Builds::One, Rules::ALL).unwrap_err()
+            Declared::new(declaration, Builds::One).unwrap_err()
         };
-        assert!(refusal(|it| it.version = 6).contains("version 6"));
         assert!(
             refusal(|it| (it.atomic, it.own_memory) = (true, true)).contains("an atomic application must")
         );

@@ -11,10 +11,7 @@ use smr_app::host::swap::Swappable;
 use smr_app::host::tentative::{ProcessReport, Root, SlotEnd, SlotMode};
 use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
 use smr_app::state::{Chunk, State};
-use smr_app::{
-    AnyHost, CommandResult, Computing, EventSink, Host, HostConfig, HostError, Place, SlotRules, SlotWork,
-    Strategy, WhichCommand,
-};
+use smr_app::{AnyHost, Computing, EventSink, Host, HostConfig, HostError, Place, SlotWork, Strategy};
 use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
 
@@ -156,14 +153,10 @@ impl Drop for RemoteHost {
 
 impl AnyHost for RemoteHost {
     fn execute(&self, work: SlotWork) -> Result<(), HostError> {
-        self.host.execute(work)
-    }
-
-    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
-        if rules.supervision.mode != SlotMode::Idle {
-            self.pool.set_mode(rules.supervision.mode);
+        if work.rules.supervision.mode != SlotMode::Idle {
+            self.pool.set_mode(work.rules.supervision.mode);
         }
-        self.host.execute_under(work, rules)
+        self.host.execute(work)
     }
 
     fn checkpoint(&self, slot: Slot, strategy: Strategy) -> Result<(), HostError> {
@@ -190,10 +183,6 @@ impl AnyHost for RemoteHost {
         let computing: BTreeMap<_, _> =
             self.pool.of_commands().iter().flat_map(|link| link.computing()).collect();
         self.host.computing_elsewhere(|place| computing.get(place).copied())
-    }
-
-    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
-        self.host.result(slot, which)
     }
 
     fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
@@ -253,10 +242,6 @@ impl AnyHost for RemoteHost {
 
     fn migration_progress(&self) -> MigrationProgress {
         self.host.migration_progress()
-    }
-
-    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        self.read_all(chunks, &|_| {})?.check()
     }
 
     fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {

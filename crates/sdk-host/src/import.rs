@@ -1,7 +1,6 @@
 //! Lets the process decode the rows of an import, as a part of a command of the log.
 
 use smr_app::Context;
-use smr_app::host::JsonNumbers;
 use smr_app::host::import::{Form, Problem, Row, Shape};
 use smr_commands::json::{self, Json};
 use smr_commands::{Arguments, Builds, Call, Meaning, Rules};
@@ -116,8 +115,9 @@ fn prepared(container: &Container, Row { key, value, .. }: &Row) -> Result<Vec<u
             let count = count.filter(|count| *count <= COUNT_MAX);
             count.map(|count| smr_wire::encode(&count)).ok_or("a counter takes a number from 0 to 2^53 - 1")
         }
-        _ if container.json => json::canonical(value, JsonNumbers::Exact)
-            .map_err(|_| "its value is no JSON that a table can store"),
+        _ if container.json => {
+            json::canonical(value).map_err(|_| "its value is no JSON that a table can store")
+        }
         _ => Ok(value.clone()),
     }
 }
@@ -132,7 +132,7 @@ fn stored(mut row: Row, again: Option<Entry>) -> Result<Row, Problem> {
 }
 
 fn completed(given: Vec<u8>, again: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
-    if again == given || json::canonical(again, JsonNumbers::Exact)? == given {
+    if again == given || json::canonical(again)? == given {
         return Ok(given);
     }
     let mut again = Json::parse(again)?;

@@ -8,8 +8,6 @@
 //!
 //! The state, the locks and their order stay in the replica, in the containers and the scheduler that Rust
 //! applications use. The process only computes what lies between two operations of a command.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod broken;
 mod declaration;
@@ -35,7 +33,7 @@ pub use host::Remote;
 pub use link::Link;
 pub use migration::summary;
 pub use note::Note;
-pub use process::{Launch, StartError, Transport};
+pub use process::{Launch, OUTDATED_SDK, StartError, Transport};
 pub use rate::log_at_limited_rate;
-pub use rules::{Rules, Secret};
+pub use rules::{Secret, variables};
 pub use smr_commands::Builds;

@@ -82,7 +82,7 @@ impl Link {
     /// A link that begins with `process`, or starts one.
     pub(crate) fn start(runtime: &Handle, recipe: Recipe, process: Option<Process>) -> Link {
         let (inputs, received) = mpsc::unbounded_channel();
-        let secret = recipe.launch.rules.secret;
+        let secret = recipe.launch.secret;
         let (driver, looks) = Driver::new(recipe, received);
         runtime.spawn(driver.run(process));
         Link { inputs, looks, runs: AtomicU64::new(1), open_runs: AtomicUsize::new(0), secret }

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use smr_app::host::JsonNumbers;
 use smr_app::state::{Batch, Converted, Converter, Migration, State, Unconverted};
 use smr_app::{Context, Place};
 use smr_commands::json;
@@ -63,7 +62,7 @@ struct Conversion {
 struct Circumstances {
     ctx: Context,
     /// Makes the random numbers of a row independent of its batch.
-    row_seed: Option<Digest>,
+    row_seed: Digest,
     is_online: bool,
 }
 
@@ -77,17 +76,7 @@ impl Conversion {
         let name = &self.declared.migrations[self.index as usize].name;
         // After a rollback, the migration meets other rows, which must not get the earlier ids.
         let seed = Digest::of_value("SMRCLOUD-MIGRATION-V2", &(name, self.reverses, time));
-        let is_deterministic = self.declared.rules.is_deterministic;
-        let ctx = match is_deterministic {
-            true => context(number, time, seed),
-            false => context(
-                number,
-                Timestamp(0),
-                Digest::of_value("SMRCLOUD-MIGRATION-V1", &(name, self.reverses)),
-            ),
-        };
-        let circumstances =
-            Circumstances { ctx, row_seed: (is_deterministic || is_online).then_some(seed), is_online };
+        let circumstances = Circumstances { ctx: context(number, time, seed), row_seed: seed, is_online };
         let failure = match self.run(&circumstances, entries.clone()).await {
             Ok(converted) if converted.len() == entries.len() => {
                 return entries
@@ -110,7 +99,7 @@ impl Conversion {
         entries: Vec<Entry>,
     ) -> Result<Vec<Entry>, Unconverted> {
         let Circumstances { ctx, row_seed, is_online } = circumstances;
-        let row_seed = row_seed.map(|seed| seed.0.to_vec()).unwrap_or_default();
+        let row_seed = row_seed.0.to_vec();
         let mut run = Run::writing(&self.containers, &self.declared, ctx);
         let mut remote = self.link.open(ctx.place().clone());
         let batch = v1::Batch { migration: self.index, reverse: self.reverses, entries, row_seed };
@@ -144,8 +133,7 @@ impl Conversion {
         let Some(mut value) = value else { return Ok(None) };
         if self.is_json {
             let refused = |why| Unconverted::new(Some(key), Broken::Json(why).to_string());
-            value =
-                json::canonical(&value, JsonNumbers::Exact).map_err(|error| refused(error.to_string()))?;
+            value = json::canonical(&value).map_err(|error| refused(error.to_string()))?;
         }
         Ok(Some(smr_wire::encode(&value)))
     }
@@ -173,7 +161,7 @@ pub(crate) fn failed(why: impl std::fmt::Display) -> Unconverted {
     Unconverted::new(None, why.to_string())
 }
 
-/// Gives a run its turn. The log need not settle one that does not end.
+/// Gives a run its turn. The log need not decide on one that does not end.
 pub(crate) async fn step(remote: &mut RemoteRun<'_>, turn: Turn) -> Result<Step, Unconverted> {
     let given_up =
         |_| Unconverted { is_local: true, ..failed("it ends its process, or computes without end") };

@@ -2,7 +2,10 @@
 
 mod frames;
 mod group;
+mod sdk_check;
 mod socket;
+
+pub use sdk_check::OUTDATED_SDK;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,7 +23,7 @@ use tokio_stream::StreamExt;
 use crate::declaration::Declared;
 use crate::limits::ANSWER_TIMEOUT;
 use crate::note::OnNote;
-use crate::rules::Rules;
+use crate::rules::Secret;
 pub(crate) use group::GRACE;
 use group::Group;
 use socket::{Socket, Stream};
@@ -36,9 +39,9 @@ pub struct Launch {
     pub transport: Transport,
     /// Whether other replicas run other code.
     pub builds: Builds,
-    /// The rules that the host follows.
-    pub rules: Rules,
-    /// They are added to the environment. The process needs those of [`Rules::variables`].
+    /// It is mixed into the seeds of the runs.
+    pub secret: Option<Secret>,
+    /// They are added to the environment. The process needs those of [`variables`](crate::variables).
     pub variables: BTreeMap<String, String>,
 }
 
@@ -96,9 +99,12 @@ impl Process {
             }
             () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
-        match attached.and_then(|(declaration, stream)| {
-            Ok((Declared::new(declaration, launch.builds, launch.rules)?, stream))
-        }) {
+        let checked = async {
+            let (declaration, mut stream) = attached?;
+            sdk_check::check(&declaration, &mut stream).await?;
+            Ok((Declared::new(declaration, launch.builds)?, stream))
+        };
+        match checked.await {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
             Err(why) => Err(StartError { why, output: group.last_output().await, exit_code }),
         }

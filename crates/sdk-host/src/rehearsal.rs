@@ -113,10 +113,8 @@ impl Reader<'_> {
             self.encode_again(index, entries)?.pop()?.value
         };
         let mut fields = Fields::new(encode_again, self.declared.row_schemas.whole(&container.name));
-        // An SDK before release 0.4.0 only decodes.
-        let encodes = container.json && self.encode_again(index, Vec::new()).is_some();
         let mut compare = |rows: &[Entry]| {
-            let again = encodes.then(|| self.encode_again(index, rows.to_vec()))??;
+            let again = container.json.then(|| self.encode_again(index, rows.to_vec()))??;
             rows.iter().zip(again).for_each(|(row, again)| fields.compare(row.value(), again.value()));
             Some(())
         };
@@ -157,10 +155,6 @@ impl Reader<'_> {
         else {
             return Ok(());
         };
-        // An SDK before release 0.4.0 reads no events.
-        if self.encode_again(index, Vec::new()).is_none() {
-            return Ok(());
-        }
         let waiting = |(key, value): (Vec<u8>, Vec<u8>)| {
             let (number, event) = stored_event(&key, &value).filter(|(number, _)| *number > acknowledged)?;
             Some(Entry { key: number.to_string().into(), value: Some(event) })
@@ -183,7 +177,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The values as the type encodes them. `None` if it fails at one, or if the SDK is too old for that.
+    /// The values as the type encodes them. `None` if it fails at one.
     fn encode_again(&self, container: u32, entries: Vec<Entry>) -> Option<Vec<Entry>> {
         let count = entries.len();
         match self.sample(Sample { container, entries, encodes_again: true }) {

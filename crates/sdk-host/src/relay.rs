@@ -6,12 +6,12 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use smr_app::declared::{self, Decoding, Executing};
+use smr_app::host::import;
 use smr_app::host::snapshot_reads::Abandoned;
-use smr_app::host::{JsonNumbers, import};
 use smr_app::state::State;
-use smr_app::{Application, Behaviour, Context, Origin, Place, RestoreError};
+use smr_app::{Application, Context, Origin, Place, RestoreError};
 use smr_commands::form::Form;
-use smr_commands::{Arguments, Builds, Call, DroppedFields, Handler, json};
+use smr_commands::{Arguments, Builds, Call, Handler, json};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
@@ -41,7 +41,6 @@ pub(crate) struct Relay {
     containers: Arc<[Container]>,
     pool: Arc<Pool>,
     failed: Failed,
-    dropped: DroppedFields,
 }
 
 impl Relay {
@@ -53,14 +52,7 @@ impl Relay {
             .map(|one| Container::new(one, &declared.exposed, &mut state))
             .collect();
         migration::declare(&mut state, &declared, &containers, &pool.first);
-        Relay {
-            declared,
-            state,
-            containers,
-            pool,
-            failed,
-            dropped: DroppedFields::new("strict = true in [application]"),
-        }
+        Relay { declared, state, containers, pool, failed }
     }
 
     async fn run(&self, ctx: &Context, call: Call) -> Result<Vec<u8>, Broken> {
@@ -112,8 +104,7 @@ impl Relay {
     /// A process refuses arguments that it cannot decode just as a handler refuses. Only the first parks a
     /// timer, so the process decodes them once more.
     async fn check_arguments(&self, ctx: &Context, command: &[u8]) {
-        if ctx.behaviour() >= Behaviour::V0_4_0
-            && self.declared.reads_samples
+        if self.declared.reads_samples
             && let Ok(call @ Call { arguments: Arguments::Typed(_), .. }) =
                 self.declared.commands.call(ctx, command)
         {
@@ -128,9 +119,8 @@ impl Relay {
     }
 
     /// Ends a command with a fault, which names the exception if all replicas have the same name for it.
-    fn fault(&self, ctx: &Context, broken: &Broken) -> Vec<u8> {
+    fn fault(&self, broken: &Broken) -> Vec<u8> {
         if let Broken::Failed { exception, .. } = broken
-            && ctx.has_rules_of_0_3_0()
             && self.declared.commands.builds() == Builds::One
             && let Some(reply) = declared::raised(exception)
         {
@@ -151,16 +141,13 @@ impl declared::Declared<Relay> for Relay {
     fn execute<'a>(&'a self, _: &'a Relay, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
         Box::pin(async move {
             let ran = match self.declared.commands.call(ctx, command) {
-                Ok(call) => {
-                    self.dropped.warn_of(&call);
-                    match ctx.reading() {
-                        None => self.run(ctx, call).await,
-                        Some(reading) => Box::pin(self.read(ctx, call)).await.unwrap_or_else(|why| {
-                            reading.abandon(why);
-                            Ok(Vec::new())
-                        }),
-                    }
-                }
+                Ok(call) => match ctx.reading() {
+                    None => self.run(ctx, call).await,
+                    Some(reading) => Box::pin(self.read(ctx, call)).await.unwrap_or_else(|why| {
+                        reading.abandon(why);
+                        Ok(Vec::new())
+                    }),
+                },
                 Err(reply) => return reply,
             };
             if ran.as_deref().is_ok_and(is_error) && Origin::of(ctx.place()) == Origin::Program {
@@ -171,7 +158,7 @@ impl declared::Declared<Relay> for Relay {
                 Broken::Query(why) if Origin::of(ctx.place()) == Origin::Client => {
                     [ERROR_PREFIX, why.as_bytes()].concat()
                 }
-                _ => self.fault(ctx, &broken),
+                _ => self.fault(&broken),
             })
         })
     }
@@ -258,7 +245,7 @@ async fn take_step(
         None => Ok(Continue(Turn::Result(v1::Result { earlier, ..result.ok_or(Broken::Unknown)? }))),
         Some(End::Reply(reply)) => Ok(Break(form.reply(reply))),
         Some(End::Result(value)) => {
-            let stored = json::canonical(value.as_bytes(), JsonNumbers::Exact);
+            let stored = json::canonical(value.as_bytes());
             stored.map(Break).map_err(|error| Broken::Result(error.to_string()))
         }
         Some(End::Failure(traceback)) => Err(Broken::Failed { traceback, exception: step.failure_type }),

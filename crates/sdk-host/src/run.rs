@@ -5,7 +5,6 @@ mod query;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use smr_app::host::JsonNumbers;
 use smr_app::state::{
     Cell, Index, JsonRange, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, VALUE_BYTES_MAX, Whole,
 };
@@ -77,9 +76,9 @@ impl Entries {
     }
 
     /// The form in which the table stores `value`.
-    fn stored(&self, mut value: Bytes, numbers: JsonNumbers) -> Result<Bytes, Broken> {
+    fn stored(&self, mut value: Bytes) -> Result<Bytes, Broken> {
         if self.declared.json {
-            value = json::canonical(&value, numbers).map_err(|error| Broken::Json(error.to_string()))?;
+            value = json::canonical(&value).map_err(|error| Broken::Json(error.to_string()))?;
         }
         // The table stores the length too.
         let bytes = size_of::<u32>() + value.len();
@@ -211,7 +210,7 @@ impl<'a> Run<'a> {
     }
 
     async fn write(&mut self, of: &Entries, Entry { key, value }: Entry) -> Result<(), Broken> {
-        let value = value.map(|value| of.stored(value, self.ctx.json_numbers())).transpose()?;
+        let value = value.map(|value| of.stored(value)).transpose()?;
         match (self.lock_of(of, &key)?, &value) {
             (None, Some(value)) => of.table.insert(&key, value).await,
             (None, None) => _ = of.table.remove(&key).await,
@@ -293,8 +292,7 @@ impl<'a> Run<'a> {
 
 /// The form in which a stream stores `value`.
 fn event(value: &[u8]) -> Result<Bytes, Broken> {
-    let value =
-        json::canonical(value, JsonNumbers::Exact).map_err(|error| Broken::Json(error.to_string()))?;
+    let value = json::canonical(value).map_err(|error| Broken::Json(error.to_string()))?;
     if value.len() <= EVENT_BYTES_MAX { Ok(value) } else { Err(Broken::EventTooLong(value.len())) }
 }
 

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use smr_consensus::ProtocolName;
 use smr_consensus::registry::PROTOCOLS;
-use smr_replica::{Config, Scheduling, Settings, Version};
+use smr_replica::{Config, Scheduling, Settings};
 use smr_sim::observe::Violation;
 use smr_sim::regions::Regions;
 use smr_sim::times::Times;
@@ -49,17 +49,9 @@ fn main() -> ExitCode {
     println!("| --- | --- | --- | --- | --- | --- | --- |");
     for protocol in PROTOCOLS.iter().copied().filter(|protocol| *protocol != ProtocolName::Solo) {
         for window_slots in WINDOWS {
-            let (version, regions) = (Version::LATEST, Regions::five());
-            let distance = Distance {
-                protocol,
-                version,
-                faults,
-                window_slots,
-                pipeline_slots,
-                clients,
-                commands,
-                regions,
-            };
+            let regions = Regions::five();
+            let distance =
+                Distance { protocol, faults, window_slots, pipeline_slots, clients, commands, regions };
             match distance.measure(1) {
                 Ok(measured) if measured.times.count() == 0 => {
                     eprintln!(
@@ -105,7 +97,6 @@ const LOOK_US: u64 = 100_000;
 #[derive(Clone, Debug)]
 struct Distance {
     protocol: ProtocolName,
-    version: Version,
     faults: u16,
     window_slots: u64,
     /// Maximum number of own proposals before the first of them is decided. Over long distances, a larger
@@ -156,7 +147,6 @@ impl Distance {
         config.consensus.window_slots = self.window_slots;
         config.consensus.pipeline_slots = self.pipeline_slots.min(self.window_slots);
         Setting {
-            version: self.version,
             faults: self.faults,
             regions: Some(self.regions.clone()),
             scheduling: Scheduling { preset: "mat".into(), primaries: 1, steps: 1 },
@@ -206,28 +196,26 @@ impl Distance {
 mod tests {
     use super::*;
 
-    /// Under later rules than those of 0.1.0, a small load gains nothing from further slots.
+    /// A small load gains nothing from further slots.
     #[test]
     #[ignore = "takes seconds; .ci/run runs it"]
     fn slots_side_by_side_are_answered_sooner_than_one_after_the_other() {
-        for (version, faults, clients) in [(Version::V0_1_0, 1, 10), (Version::LATEST, 2, 25)] {
-            let median = |window_slots| {
-                let distance = Distance {
-                    protocol: ProtocolName::Ebawa,
-                    version,
-                    faults,
-                    window_slots,
-                    pipeline_slots: 8,
-                    clients,
-                    commands: 40,
-                    regions: Regions::five(),
-                };
-                let measured = distance.measure(7).expect("nothing goes wrong");
-                assert_eq!((measured.answered, measured.view), (40 * clients as u64, View(0)));
-                measured.times.quantile(500).expect("some")
+        let (faults, clients) = (2, 25);
+        let median = |window_slots| {
+            let distance = Distance {
+                protocol: ProtocolName::Ebawa,
+                faults,
+                window_slots,
+                pipeline_slots: 8,
+                clients,
+                commands: 40,
+                regions: Regions::five(),
             };
-            let (many, one) = (median(32), median(1));
-            assert!(many < one, "version {version}: {many} and {one} microseconds");
-        }
+            let measured = distance.measure(7).expect("nothing goes wrong");
+            assert_eq!((measured.answered, measured.view), (40 * clients as u64, View(0)));
+            measured.times.quantile(500).expect("some")
+        };
+        let (many, one) = (median(32), median(1));
+        assert!(many < one, "{many} and {one} microseconds");
     }
 }

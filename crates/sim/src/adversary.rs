@@ -1,6 +1,7 @@
 //! Misdeeds of faulty replicas. Each one runs the correct replica and changes its messages. It signs with its
 //! own keys only, so it can do exactly what a compromised machine can do.
 
+mod alarms;
 mod confirmation;
 mod cosigning;
 mod dealing;
@@ -11,7 +12,6 @@ mod loot;
 pub mod mutation;
 mod ordering;
 mod replies;
-mod reports;
 mod script;
 
 use std::collections::BTreeMap;
@@ -31,7 +31,6 @@ use smr_consensus::{Batch, Entry, Group, LocalReplica, Message as Ordering};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Verifier, dkg, merkle};
 use smr_replica::message::PeerMessage;
-use smr_replica::replies::Statement;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 use smr_replica::{Message, ReadmissionCertificate};
 use smr_wire::client::FaultModel;
@@ -48,7 +47,7 @@ pub use loot::Padding;
 use mutation::{Audience, Mutation};
 use ordering::shows_decision;
 pub use replies::lie;
-use replies::{BAD_SHARE, bad_chunks, bad_leaves, bad_share};
+use replies::{BAD_SHARE, bad_chunks, bad_leaves};
 pub(crate) use script::Twist;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -98,8 +97,8 @@ pub enum Misdeed {
     FailMemory,
     /// Orders a readmission certificate for a trusted core that it has made itself, signed with its own key.
     NameACore,
-    /// Claims that commands had other results, and reports forged ones.
-    ForgeReports,
+    /// Claims that commands had other results, and asks for one checkpoint after another.
+    RaiseAlarms,
     /// Sends its subscribers no events.
     WithholdPushes,
     /// Drops and forges pushes, and repeats all that it has ever had.
@@ -176,7 +175,7 @@ impl Misdeed {
             Misdeed::Dawdle => "dawdle",
             Misdeed::FailMemory => "fail-memory",
             Misdeed::NameACore => "name-a-core",
-            Misdeed::ForgeReports => "forge-reports",
+            Misdeed::RaiseAlarms => "raise-alarms",
             Misdeed::WithholdPushes => "withhold-pushes",
             Misdeed::MeddleWithPushes => "meddle-with-pushes",
             Misdeed::ForgeResults => "forge-results",
@@ -319,7 +318,7 @@ impl Adversary {
             Misdeed::MutateForSome => self.mutation.alter(to, message, now, Audience::Some),
             Misdeed::LieInReplies => vec![self.lie_in_share(message)],
             Misdeed::DealBadShares => vec![self.spoil(message)],
-            Misdeed::ForgeReports => self.forge_reports(message),
+            Misdeed::RaiseAlarms => self.raise_alarm(message),
             Misdeed::ForgeResults => self.forge_result(to, message).into_iter().collect(),
             Misdeed::ForgeSignatures => self.forge_signature(message),
             Misdeed::ForgeReads => self.forge_leaves(message),

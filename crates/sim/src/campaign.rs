@@ -6,7 +6,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use smr_consensus::ProtocolName;
-use smr_replica::{Config, Scheduling, Version};
+use smr_replica::{Config, Scheduling};
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
 
@@ -88,7 +88,6 @@ impl fmt::Debug for Rests {
 /// Settings that all runs with the same prepared service share.
 struct Service {
     number: u64,
-    version: Version,
     scheduling: Scheduling,
     /// Large replies, slow execution and small limits.
     is_heavy: bool,
@@ -221,7 +220,6 @@ impl Campaign {
         };
         let setting = Setting {
             faults: self.faults,
-            version: service.version,
             scheme: service.scheme,
             regions: self.regions.as_ref().map(|(_, regions)| regions.clone()),
             scheduling: service.scheduling.clone(),
@@ -290,9 +288,6 @@ impl Campaign {
         let suffers = self.faults > 0 || self.durable;
         let heal_us = if suffers { world.schedule_chaos(CHAOS_US) } else { world.now_us() + CHAOS_US };
         world.schedule_settings(seed, heal_us);
-        if let Some(after_us) = upgrade_after_us(seed) {
-            world.upgrade(world.now_us() + after_us);
-        }
         // A resharing costs more than the rest of a run with few commands.
         let may_renew = !self.cloned && (self.confirmed != Some(Program::Erratic) || seed.is_multiple_of(2));
         if let Some(after_us) = renewal_after_us(seed).filter(|_| may_renew) {
@@ -331,7 +326,7 @@ impl Campaign {
 fn with_transfers(mut setting: Setting) -> Setting {
     setting.config.sessions_max += ATOMIC_CLIENTS * setting.config.client_sessions_max;
     setting.config.consensus.batch_entries_max = ATOMIC_CLIENTS;
-    if setting.version == Version::LATEST && setting.scheduling.primaries > 2 {
+    if setting.scheduling.primaries > 2 {
         setting.scheduling = Scheduling::auto();
     }
     Setting { application: TRANSFERS.into(), execution_us_max: 40_000, ..setting }
@@ -339,7 +334,7 @@ fn with_transfers(mut setting: Setting) -> Setting {
 
 /// The same service under `confirm`. Its `number` selects the length of the log, and the kind of state.
 fn with_confirm(mut setting: Setting, program: Program, number: u64) -> Setting {
-    (setting.version, setting.config.confirm) = (Version::LATEST, 1);
+    setting.config.confirm = 1;
     setting.config.consensus.log_slots_max <<= 2 * (number % 3);
     setting.config.checkpoint_slots <<= number % 3;
     match (program, number % 4) {
@@ -357,8 +352,6 @@ impl Service {
         let preset = rng.pick(&smr_uds::preset::NAMES);
         Service {
             number: seed / OWN_KEY_EVERY,
-            // Drawn by itself, so that all else in the run is as it would be without.
-            version: first_version(Rng::new(seed ^ 0x6e2e_5150).within(0, SERVICES - 1)),
             scheduling: scheduling(preset, rng),
             is_heavy,
             application: if rng.chance(125) { "bank" } else { "kv" },
@@ -373,34 +366,12 @@ impl Service {
         let preset = presets[usize::try_from(number).expect("few") % presets.len()];
         Service {
             number,
-            version: first_version(number),
             scheduling: scheduling(preset, &mut Rng::new(number)),
             is_heavy: number % 5 == 4,
             application: if number % 9 == 8 || number == SERVICES - 1 { "bank" } else { "kv" },
             scheme: Scheme::Cheap(number),
         }
     }
-}
-
-/// The version at which the prepared service with this number begins. Two thirds begin at the latest one. The
-/// others keep earlier behaviour and upgrades tested, with different presets, with heavy load and the bank.
-fn first_version(number: u64) -> Version {
-    match number {
-        0 | 3 | 9 | 14 | 17 | 20 => Version::V0_1_0,
-        10 | 21 => Version::V0_2_0,
-        _ => Version::LATEST,
-    }
-}
-
-/// When a service of an earlier version is upgraded in a run. If calls have a short time limit, that is at
-/// once. Of the other runs, one of four is never upgraded, and the rest at any time until long after healing.
-/// It is drawn by itself, so that all else in the run is as it would be without.
-fn upgrade_after_us(seed: u64) -> Option<u64> {
-    if hurry_ms(seed).is_some() {
-        return Some(0);
-    }
-    let mut rng = Rng::new(seed ^ 0x0e75_1011);
-    rng.chance(750).then(|| rng.within(0, 2 * CHAOS_US))
 }
 
 /// When the group changes, in one of three runs: at any time until long after healing. It is drawn by itself,

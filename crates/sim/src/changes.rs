@@ -140,7 +140,6 @@ impl Change {
 }
 
 fn go_through(world: &mut World, changes: &[Change]) -> Result<(), Violation> {
-    world.upgrade(world.now_us() + LOOK_US);
     world.name_program(world.now_us() + LOOK_US);
     world.schedule(world.now_us(), Fault::Heal);
     demand(world, "the start", |world| {

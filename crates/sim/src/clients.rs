@@ -8,9 +8,7 @@ mod subscriber;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use smr_client::{
-    Certified, ContactId, Effect, Event, Failure, Input, Invocation, Report, Ticket, UNAVAILABLE,
-};
+use smr_client::{Certified, ContactId, Effect, Event, Failure, Invocation, Report, Ticket, UNAVAILABLE};
 use smr_crypto::{Digest, IdentityKey, Verifier};
 use smr_replica::Genesis;
 use smr_wire::client::{ProofKind, WIRE_VERSION};
@@ -22,7 +20,6 @@ pub(crate) use self::proofs::KnownKey;
 use self::proofs::Proofs;
 use self::subscriber::READ;
 pub use self::subscriber::Subscriber;
-use crate::careless::{self, CARELESS};
 use crate::events::{self, EVENTS};
 use crate::history::{Ask, BankOp, Op, Record};
 use crate::rng::Rng;
@@ -40,9 +37,6 @@ const IN_FLIGHT_MAX: u64 = 3;
 
 /// Commands after which a client closes its session once, and continues in another one.
 const CLOSES_AFTER: u64 = 4;
-
-/// The time of the first mistake. The service knows by then how to settle it.
-const CARELESS_FROM_US: u64 = 2_000_000;
 
 pub struct Clients {
     clients: Vec<Client>,
@@ -72,8 +66,6 @@ struct Client {
     welcome_us: u64,
     limit_ms: u64,
     teller: Option<Teller>,
-    /// Whether some of its commands have mistakes.
-    is_careless: bool,
     /// Whether it calls [`crate::transfers`].
     transfers: bool,
     /// If it calls [`crate::events`].
@@ -162,7 +154,6 @@ impl Clients {
                 welcome_us: setting.client_config.connect_ms * 1000,
                 limit_ms: setting.client_config.deadline_ms,
                 teller: (setting.application == "bank").then(Teller::default),
-                is_careless: setting.application == CARELESS && index == 0,
                 transfers: setting.application == TRANSFERS,
                 subscriber: (setting.application == EVENTS).then(Subscriber::new),
                 asked: 0,
@@ -243,7 +234,7 @@ impl Clients {
                     own.step(event, now_us, history);
                 }
             }
-            frame => own.step(Event::Frame { contact: id, frame }, now_us, history),
+            frame => own.step(Event::Frame { contact: id, frame: frame.into() }, now_us, history),
         }
     }
 
@@ -389,9 +380,6 @@ impl Client {
         self.asked += 1;
         let ask = match &self.teller {
             Some(_) => self.draw_bank(),
-            None if self.is_careless && now_us > CARELESS_FROM_US && self.rng.chance(300) => {
-                Ask::Bank(BankOp::Neutral(careless::draw(&mut self.rng)))
-            }
             None if self.transfers => Ask::Bank(BankOp::Neutral(transfers::draw(&mut self.rng, self.asked))),
             None if self.subscriber.is_some() => {
                 Ask::Bank(BankOp::Neutral(events::draw(&mut self.rng, self.index, self.asked)))
@@ -475,9 +463,9 @@ impl Client {
         format!("c{client}n{number}{}", "-".repeat(self.value_bytes))
     }
 
-    fn step(&mut self, input: impl Into<Input>, now_us: u64, history: &mut [Record]) {
+    fn step(&mut self, event: Event, now_us: u64, history: &mut [Record]) {
         let mut effects = Vec::new();
-        self.invocation.advance(Timestamp(now_us / 1000), [input.into()], &mut effects);
+        self.invocation.step(Timestamp(now_us / 1000), [event], &mut effects);
         if let Some(subscriber) = &mut self.subscriber {
             self.invocation.take_pushes().iter().for_each(|push| subscriber.on_push(push, now_us));
         }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
-use smr_replica::{Effect, Found, Gate, Genesis, Snapshot};
+use smr_replica::{Effect, Found, Gate, Snapshot};
 use smr_store::{CheckpointWriter, ChunkName, Chunks, Disk, OpenError, Store, StoreConfig, StoreError};
 use smr_wire::Slot;
 
@@ -247,7 +247,7 @@ impl Durable {
     ///
     /// # Errors
     /// If the store found damage. The replica must not continue then.
-    pub(crate) fn crash(self, rng: &mut Rng, rots: bool, genesis: &Genesis) -> Result<Back, OpenError> {
+    pub(crate) fn crash(self, rng: &mut Rng, rots: bool) -> Result<Back, OpenError> {
         let Durable { disk, incarnation, store, states, under_way, .. } = self;
         drop(states);
         if rots {
@@ -269,7 +269,7 @@ impl Durable {
         let read = |bytes: &Vec<u8>| smr_wire::decode(bytes, bytes.len()).expect("it was written here");
         let records = found.records.iter().map(read).collect();
         let state = |kept: &smr_store::FoundCheckpoint| {
-            Snapshot::of_kept(&kept.header, found.chunks.into_iter().map(Chunk::new).collect(), genesis)
+            Snapshot::of_kept(&kept.header, found.chunks.into_iter().map(Chunk::new).collect())
                 .expect("it was certified")
         };
         let checkpoint = found.checkpoints.first().map(state);

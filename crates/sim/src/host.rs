@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use smr_app::builtin::kv::{Kv, Limits};
 use smr_app::state::{Chunk, Section};
-use smr_app::{AnyHost, Computing, EventSink, Host, HostEvent, Strategy, builtin};
+use smr_app::{AnyHost, EventSink, Host, HostEvent, Strategy, builtin};
 use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::{Digest, PublicKey};
@@ -20,7 +20,6 @@ use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
 
 pub(crate) use self::preparation::Preparation;
 use crate::adversary::Adversary;
-use crate::careless::{CARELESS, Careless};
 use crate::durable::Durable;
 use crate::erratic::{Erratic, Process, Stall, VERSIONED, is_erratic, lock};
 use crate::events::{EVENTS, Events};
@@ -80,8 +79,6 @@ pub(crate) struct Machine {
     pub(crate) look_us: Option<u64>,
     /// How many times as long as on the fastest machine commands compute here.
     pub(crate) speed: u64,
-    /// Commands that compute for long, by slot.
-    pub(crate) computing: BTreeMap<Slot, Vec<(Computing, Option<u64>)>>,
     /// Whether a command never ends, so that the host reports nothing more.
     pub(crate) is_stuck: bool,
 }
@@ -123,9 +120,6 @@ fn new_host(
         });
         let process = Process { replica: machine, program, luck: Mutex::new(luck), stall };
         return Erratic::start(&genesis.application, process, config, sink);
-    }
-    if genesis.application == CARELESS {
-        return Careless::start(machine, config, sink);
     }
     if genesis.application == EVENTS {
         return Events::start(machine, config, sink);
@@ -197,7 +191,6 @@ impl Machine {
             busy_until_us: 0,
             look_us: None,
             speed: 1 + seed % 3,
-            computing: BTreeMap::new(),
             is_stuck: false,
         }
     }
@@ -224,7 +217,6 @@ impl Machine {
         (self.host, self.program, self.scheduling, self.reported) =
             (next.host, next.program, next.scheduling, next.reported);
         (self.busy_until_us, self.is_stuck) = (now_us, false);
-        self.computing.clear();
     }
 
     /// A copy of this machine, whose application restores `state`, the one after `slot`.
@@ -288,8 +280,8 @@ impl Machine {
     /// A report of the host, as the replica takes it.
     pub(crate) fn event_of(&self, report: HostEvent) -> Event {
         match report {
-            HostEvent::Executed { slot, outcomes, late, results } => {
-                Event::Executed { slot, outcomes, late, results, end: self.host.take_end(slot) }
+            HostEvent::Executed { slot, outcomes, late, results, words } => {
+                Event::Executed { slot, outcomes, late, results, words, end: self.host.take_end(slot) }
             }
             HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
             HostEvent::CheckpointFailed { slot, why } => {

@@ -15,14 +15,11 @@
 //! - [`adversary`]: the misdeeds of faulty replicas;
 //! - [`twins`]: two machines that are one replica, and all ways to part them from the others;
 //! - [`observe`], [`check`]: observations of replicas, and linearizability of the clients' history.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "only this workspace uses this crate, and most names are plain")]
 
 pub mod adversary;
 pub mod campaign;
-pub mod careless;
 pub mod changes;
 pub mod check;
 pub mod clients;

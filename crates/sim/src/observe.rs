@@ -492,7 +492,7 @@ pub(crate) fn is_unique(HostCommand { command, .. }: &HostCommand) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use smr_app::Rulings;
+    use smr_app::SlotRules;
     use smr_crypto::PublicKey;
 
     fn work(slot: u64, text: &str) -> SlotWork {
@@ -505,7 +505,7 @@ mod tests {
             commands,
             timers: false,
             fill: false,
-            rulings: Rulings::default(),
+            rules: SlotRules::default(),
         }
     }
 

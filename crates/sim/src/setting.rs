@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smr_app::state::Chunk;
 use smr_consensus::{Config as OrderingConfig, ProtocolName};
 use smr_replica::initial_state::InitialState;
-use smr_replica::{Config, Scheduling, Version};
+use smr_replica::{Config, Scheduling};
 use smr_wire::{ReplicaId, Timestamp};
 
 use crate::adversary::Misdeed;
@@ -21,8 +21,6 @@ pub struct Setting {
     pub application: String,
     /// Number of faulty replicas that the group tolerates (f).
     pub faults: u16,
-    /// The version of behaviour at which the service begins.
-    pub version: Version,
     /// Whether threshold signatures are real or simulated.
     pub scheme: Scheme,
     /// The behaviour of links until the faults end.
@@ -76,7 +74,6 @@ impl Setting {
             protocol,
             application: "kv".into(),
             faults: 1,
-            version: Version::LATEST,
             scheme: Scheme::Cheap(1),
             weather: Weather::calm(),
             regions: None,
@@ -111,7 +108,7 @@ impl Setting {
 pub enum Kind {
     /// It speaks `smr-client/5`, so it accepts reply keys, and its reads need no slot.
     Current,
-    /// It needs the signature of the service key, as clients before 0.4.0 do.
+    /// It needs the signature of the service key.
     Released,
 }
 

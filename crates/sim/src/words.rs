@@ -17,7 +17,6 @@ use smr_crypto::dkg;
 use smr_replica::effect::Observation;
 use smr_replica::message::PeerMessage;
 use smr_replica::replies::Statement;
-use smr_replica::settling::Finding;
 use smr_replica::staging::StageVote;
 use smr_replica::system::SystemCommand;
 use smr_replica::{Event, Message, Order, Timer};
@@ -29,7 +28,7 @@ use crate::reply::AnyReply;
 use crate::setting::START;
 
 /// The kinds of messages. The description of a message begins with its kind.
-pub const KINDS: [&str; 60] = [
+pub const KINDS: [&str; 58] = [
     "Forward",
     "Proposal",
     "Prepare",
@@ -50,7 +49,6 @@ pub const KINDS: [&str; 60] = [
     "Resigns",
     "Misses",
     "Consents",
-    "Share",
     "ShareOn",
     "Agrees",
     "ShareQuery",
@@ -59,7 +57,6 @@ pub const KINDS: [&str; 60] = [
     "SharesWanted",
     "Result",
     "Results",
-    "CommandResults",
     "ReadQuery",
     "ReadIndex",
     "Reads",
@@ -189,12 +186,8 @@ impl Words {
             Observation::Healed(slot) => format!("has the right state again, after s{slot}"),
             Observation::Halted(why) => format!("halts: {why}"),
             Observation::Configuration(configuration) => format!("enters configuration {configuration}"),
-            Observation::Upgraded(version) => format!("behaves as under {version}"),
             Observation::Released(slot) => format!("has another program named from s{slot} on"),
             Observation::NotRestarted(why) => format!("does not take up the restart certificate: {why}"),
-            Observation::Settled(run) => {
-                format!("settles {}/{} of s{}", run.place.slot, run.place.position, run.block)
-            }
             Observation::Aborted(slot) => format!("aborts the open slots in s{slot}"),
             Observation::Outvoted(slot) => format!("is outvoted in s{slot}"),
             Observation::ExecutesAgain(slot) => format!("executes again from s{slot} on"),
@@ -343,14 +336,10 @@ impl Words {
 
     fn peer(&mut self, message: &PeerMessage) -> String {
         match message {
-            PeerMessage::Share { statement, .. } => format!("Share {}", self::statement(statement)),
             PeerMessage::ShareOn { statement, digest, .. } => {
                 format!("ShareOn {} {}", self::statement(statement), self.digest(digest))
             }
             PeerMessage::Results { first, hashes } => format!("Results s{first} and {} more", hashes.len()),
-            PeerMessage::CommandResults { slot, hashes } => {
-                format!("CommandResults s{slot} of {}", hashes.len())
-            }
             PeerMessage::Agrees { statement, digest } => {
                 format!("Agrees {} {}", self::statement(statement), self.digest(digest))
             }
@@ -576,17 +565,10 @@ fn system(command: &SystemCommand) -> String {
             let configuration = in_zone.readmission.configuration;
             format!("has a new incarnation, in configuration {configuration}, by its zone")
         }
-        SystemCommand::Timers { end } => format!("begins timed commands, at s{end}"),
         SystemCommand::TimerCredit { total: 0, .. } => "lags with its timers".to_owned(),
         SystemCommand::TimerCredit { total, .. } => format!("lets {total} timers begin in all"),
-        SystemCommand::Report(report) => {
-            let (place, finding) = (&report.run.place, &report.finding);
-            let how = if matches!(finding, Finding::Ended(_)) { "ended" } else { "does not end" };
-            format!("reports that {}/{} {how} in s{}", place.slot, place.position, report.run.block)
-        }
         SystemCommand::ReplyKey(_) => "announces its reply key".to_owned(),
         SystemCommand::NextKey(next) => format!("announces its key after epoch {}", next.epoch.0),
-        SystemCommand::Overdue(overdue) => format!("waits for no more reports up to s{}", overdue.end),
         SystemCommand::Confirm(confirm) => format!("confirms s{}", confirm.slot),
         SystemCommand::Doubt(doubt) => format!("doubts s{}", doubt.slot),
         SystemCommand::Purge { .. } => "needs a checkpoint for a purge".to_owned(),
@@ -605,7 +587,6 @@ fn system(command: &SystemCommand) -> String {
 
 fn order(order: &Order) -> String {
     match order {
-        Order::Upgrade(upgrade) => format!("upgrades to {}", upgrade.version),
         Order::Release(release) => format!("names the program of release {}", release.number),
         Order::Checkpoint(order) => format!("orders a checkpoint, the next after s{}", order.last),
         Order::Settings(order) => {

@@ -6,6 +6,7 @@
 
 mod changed_code;
 mod confirmation;
+mod conversion;
 mod crash;
 mod effects;
 pub mod faults;
@@ -40,13 +41,12 @@ use smr_replica::programs::{Begins, Release, Running};
 use smr_replica::{
     AgreedSettings, CheckpointOrder, Event, FirstConfiguration, Found, Genesis, Incarnations, Member,
     Membership, NewRights, NewScheduling, NewSettings, PurgeOrder, Replica, RestartCertificate, Rights,
-    Scheduling, Secrets, Upgrade, Version,
+    Scheduling, Secrets,
 };
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Timestamp};
 
 use crate::adversary::Adversary;
-use crate::careless::CARELESS;
 use crate::check::lanes::Watches;
 use crate::clients::{Clients, KnownKey};
 use crate::durable::Durable;
@@ -200,7 +200,7 @@ impl World {
             observer: Observer::default(),
             watch,
             refused: 0,
-            has_mistakes: setting.application == CARELESS,
+            has_mistakes: false,
             violation: None,
             stage: None,
             trace,
@@ -268,15 +268,6 @@ impl World {
         }
     }
 
-    /// The administrator orders the latest version at `at_us`. A
-    /// service that has this version ignores the order.
-    pub fn upgrade(&mut self, at_us: u64) {
-        let upgrade = Upgrade::sign(&self.administrator, self.group.service, Version::LATEST);
-        for machine in 0..self.machines.len() {
-            self.plan(at_us, SimEvent::Event { machine, event: Event::Order(upgrade.into()) });
-        }
-    }
-
     /// The administrator orders a purge at `at_us`.
     pub fn purge(&mut self, number: u32, at_us: u64) {
         let order = PurgeOrder::sign(&self.administrator, self.group.service, number);
@@ -309,7 +300,7 @@ impl World {
         }
     }
 
-    /// Sends a command whose results differ between replicas, until the log has settled it.
+    /// Sends a command whose results differ between replicas.
     pub fn make_mistake(&mut self, client: usize, ask: Ask) {
         self.has_mistakes = true;
         self.clients.ask(client, ask, self.now_us);
@@ -488,8 +479,8 @@ fn genesis(
         config: setting.config.clone(),
     };
     let genesis = match &setting.initial {
-        Some(state) => Genesis::with_state(first, setting.version, state.digest()),
-        None => Genesis::new(first, setting.version),
+        Some(state) => Genesis::with_state(first, state.digest()),
+        None => Genesis::new(first),
     };
     genesis.validate().expect("settings of simulations are valid");
     (genesis, administrator)

@@ -2,7 +2,6 @@
 
 use smr_consensus::ProtocolName::{self, Ebawa, Mencius, Minbft, Paxos, Pbft};
 use smr_consensus::absences::{Absence, REPORT_MS};
-use smr_replica::Version;
 use smr_sim::check::linear::check_kv;
 use smr_sim::rng::Rng;
 use smr_sim::trace::Trace;
@@ -69,18 +68,16 @@ fn absent_proposers_are_replaced_without_a_timeout_even_if_the_successor_is_abse
 }
 
 #[test]
-fn an_idle_service_changes_its_view_only_for_closed_links_to_its_primary_and_under_a_version_that_knows_them()
-{
-    let view_after = |version, peer, absence| {
-        let mut world = idle(Setting { version, ..Setting::calm(Paxos) });
+fn an_idle_service_changes_its_view_only_for_closed_links_to_its_primary() {
+    let view_after = |peer, absence| {
+        let mut world = idle(Setting::calm(Paxos));
         all_report(&mut world, peer, absence);
         pass(&mut world, REPORT_MS);
         view(&world)
     };
-    assert_eq!(view_after(Version::LATEST, 0, Absence::Closed), 1);
-    assert_eq!(view_after(Version::LATEST, 0, SILENT), 0);
-    assert_eq!(view_after(Version::LATEST, 2, Absence::Closed), 0);
-    assert_eq!(view_after(Version::V0_3_0, 0, Absence::Closed), 0);
+    assert_eq!(view_after(0, Absence::Closed), 1);
+    assert_eq!(view_after(0, SILENT), 0);
+    assert_eq!(view_after(2, Absence::Closed), 0);
 }
 
 #[test]

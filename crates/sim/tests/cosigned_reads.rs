@@ -1,7 +1,6 @@
 //! Reads without a slot where machines may lie, among replicas that do not.
 
 use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Pbft};
-use smr_replica::Version;
 use smr_sim::world::World;
 use smr_sim::world::faults::Fault;
 
@@ -9,7 +8,7 @@ use crate::reads::{SECOND_US, answer, call, pass, service, take_slots};
 use crate::snapshot_reads as atomic;
 
 fn store(protocol: ProtocolName) -> World {
-    service(protocol, Version::LATEST, |_| ())
+    service(protocol, |_| ())
 }
 
 /// Of 50 reads through replica 0: those that take a slot, and those that take over `limit_us`.
@@ -48,7 +47,7 @@ fn a_silent_peer_delays_at_most_one_read_and_sends_none_to_the_log() {
 #[test]
 fn with_trusted_cores_reads_take_the_log_at_once_until_a_silent_peer_returns() {
     // A short log would wait for checkpoints to reach the disk.
-    let mut world = service(Minbft, Version::LATEST, |config| config.consensus.log_slots_max = 256);
+    let mut world = service(Minbft, |config| config.consensus.log_slots_max = 256);
     world.schedule(world.now_us(), Fault::Pause(2, 3 * SECOND_US));
     assert_eq!(ordered_and_slow(&mut world, 40_000), (50, 1));
     pass(&mut world, 3 * SECOND_US);

@@ -59,7 +59,6 @@ fn callgrind_entry_point() {
     // Simulated replicas share a cache of valid signatures, so none of them verifies a whole batch.
     let claims: Vec<Claim> = (0..64).map(claim).collect();
     let verifier = Verifier::new(claims.len());
-    verifier.verify_together();
     counted("batch-64-signatures", 64, &mut || assert!(verifier.verify_all(&claims)));
 }
 
@@ -91,7 +90,7 @@ impl Case {
         Case { protocol, writes, scheme: Scheme::Cheap(1), kind: Kind::Current }
     }
 
-    /// A service at the latest version whose clients have their sessions.
+    /// A service whose clients have their sessions.
     fn warm_service(self) -> World {
         let setting = Setting {
             scheme: self.scheme,

@@ -1,11 +1,10 @@
 //! All replicas finish before a new program starts. They accept no more commands, and a common checkpoint
-//! covers the accepted ones, although one replica crashes in between. Since release 0.2.0 the administrator
-//! orders the checkpoint, and no slots have to be filled up to the next regular one.
+//! covers the accepted ones, although one replica crashes in between. The administrator orders the
+//! checkpoint, so no slots have to be filled up to the next regular one.
 
 use std::collections::BTreeSet;
 
 use smr_consensus::ProtocolName;
-use smr_replica::Version;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
@@ -24,8 +23,8 @@ const LONG_US: u64 = 600_000_000;
 /// marker if it does not have the order yet.
 const SLOTS_MAX: u64 = 32;
 
-fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
-    let setting = Setting { version, durable: true, ..Setting::calm(protocol) };
+fn finishes(protocol: ProtocolName, seed: u64) {
+    let setting = Setting { durable: true, ..Setting::calm(protocol) };
     let size = usize::from(protocol.profile().replicas(setting.faults));
     let mut world = World::new(setting, seed, Trace::off());
     let run = |world: &mut World| {
@@ -35,9 +34,7 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
     };
     let answered =
         |world: &World| world.clients().history().iter().filter(|record| record.answer.is_some()).count();
-    if version == Version::LATEST {
-        world.name_program(world.now_us());
-    }
+    world.name_program(world.now_us());
     while answered(&world) < 50 {
         run(&mut world);
     }
@@ -61,10 +58,7 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
     let last = world.observer().last_command();
     assert!(last > Slot(0) && last <= finished, "{protocol}, seed {seed}: {last} is executed again");
     let is_soon = finished <= last.plus(SLOTS_MAX);
-    assert!(
-        is_soon || version == Version::V0_1_0,
-        "{protocol}, seed {seed}: {finished} is long after {last}"
-    );
+    assert!(is_soon, "{protocol}, seed {seed}: {finished} is long after {last}");
     assert!(!world.clients().are_done(), "{protocol}, seed {seed}: clients would continue");
     (0..100).for_each(|_| run_finishing(&mut world));
     assert_eq!(world.observer().last_command(), last, "{protocol}, seed {seed}: it accepts commands");
@@ -78,8 +72,6 @@ fn finishes(protocol: ProtocolName, version: Version, seed: u64) {
 #[ignore = "takes seconds; .ci/run runs it"]
 fn after_a_crash_in_the_middle_all_replicas_finish_with_one_state_that_covers_every_command() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos, ProtocolName::Mencius] {
-        for version in [Version::V0_1_0, Version::LATEST] {
-            (1..=6).for_each(|seed| finishes(protocol, version, seed));
-        }
+        (1..=6).for_each(|seed| finishes(protocol, seed));
     }
 }

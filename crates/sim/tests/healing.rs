@@ -2,7 +2,7 @@
 //! number of checkpoints, fetch the correct state, and accept commands again. No client may receive a wrong
 //! value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smr_app::state::SOUND_WITHIN_CUTS;
 use smr_consensus::ProtocolName;
@@ -123,6 +123,25 @@ fn a_replica_without_others_gives_up_and_resumes_from_its_disk_once_it_is_starte
         assert_eq!(world.status(0).phase, Phase::Ready, "seed {seed}");
     }
     assert!(gave_up >= 3, "only {gave_up} flips were found");
+}
+
+/// The liar asks for a checkpoint in each period. The log grants it one after 0, 2 and 6 seconds.
+#[test]
+fn false_alarms_change_no_reply_and_bring_few_checkpoints() {
+    for protocol in [ProtocolName::Pbft, ProtocolName::Minbft, ProtocolName::Ebawa] {
+        let misdeeds = BTreeMap::from([(2, Misdeed::RaiseAlarms)]);
+        let mut setting =
+            Setting { misdeeds, commands: 40, pause_us_max: 200_000, ..Setting::calm(protocol) };
+        setting.config = Config { checkpoint_slots: 1000, ..Config::default() };
+        let (mut world, mut stable) = (World::new(setting, 1, Trace::off()), BTreeSet::new());
+        while world.now_us() < 12_000_000 {
+            world.run(world.now_us() + LOOK_US, u64::MAX).unwrap_or_else(|why| panic!("{protocol}: {why}"));
+            stable.insert(world.status(0).stable.0);
+        }
+        assert_eq!(stable.range(1..).count(), 3, "{protocol}: {stable:?}");
+        assert!(world.clients().history().iter().all(|record| record.answer.is_some()), "{protocol}");
+        linear::check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{protocol}: {why}"));
+    }
 }
 
 /// Only some bits make a page unreadable, so this tries many.

@@ -3,9 +3,9 @@
 //! answer.
 
 use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Paxos, Pbft};
-use smr_sim::careless::CARELESS;
 use smr_sim::check::bank::check_bank;
 use smr_sim::check::linear::check_kv;
+use smr_sim::erratic::ERRATIC;
 use smr_sim::history::{Ask, BankOp};
 use smr_sim::trace::Trace;
 use smr_sim::world::{Setting, World};
@@ -104,26 +104,26 @@ fn a_repeat_runs_in_place_of_a_payment_that_has_expired() {
     }
 }
 
-/// The first client's replies differ between replicas. Checkpoints become stable again only if the verdict
-/// reaches its keys, also those that a checkpoint has moved into the journal.
+/// The first client's results differ between replicas. Its repeats get the same fault, also from the journal.
 #[test]
-fn a_verdict_corrects_the_outcome_of_a_key_and_of_its_repeats() {
-    let mut setting = Setting { commands: 0, clients: 2, application: CARELESS.into(), ..setting(Pbft) };
+fn the_fault_of_a_culprit_is_the_outcome_of_a_key_and_of_its_repeats() {
+    let mut setting = Setting { commands: 0, clients: 2, application: ERRATIC.into(), ..setting(Pbft) };
     (setting.config.consensus.log_slots_max, setting.config.checkpoint_slots) = (64, 2);
+    setting.config.confirm = 1;
     let mut world = World::new(setting, 1, Trace::off());
     world.run(2 * SECOND_US, u64::MAX).expect("no violation");
     (0..2).for_each(|client| world.connect(client, &[0, 1, 2, 3]));
-    for _ in 0..3 {
-        world.ask(0, Ask::Bank(BankOp::Neutral("pid".into())));
+    for command in ["reply 1 always", "value 2 always", "key 3 always"] {
+        world.ask(0, Ask::Bank(BankOp::Neutral(command.into())));
         (0..2).for_each(|_| {
             world.repeat(1);
             finish(&mut world);
         });
     }
     world.run(world.now_us() + SECOND_US, u64::MAX).expect("no violation");
-    let is_corrected = |answer: &str| answer.contains("different replies");
+    let is_fault = |answer: &str| answer.contains("the command has had no effect");
     let history = world.clients().history();
-    assert!(history.iter().all(|record| record.answer.as_ref().is_some_and(|(_, text)| is_corrected(text))));
+    assert!(history.iter().all(|record| record.answer.as_ref().is_some_and(|(_, text)| is_fault(text))));
     assert_eq!(world.clients().unknown(), 0);
     assert!(world.status(0).stable >= world.observer().last_command());
 }

@@ -3,6 +3,7 @@
 mod absences;
 mod campaign;
 mod confirmation;
+mod conversion;
 mod cosigned_reads;
 mod cost;
 mod finishing;
@@ -31,7 +32,6 @@ mod returning;
 mod rights;
 mod scenarios;
 mod set_back;
-mod settling;
 mod slow_backup;
 mod slow_primary;
 mod snapshot_reads;

@@ -90,7 +90,6 @@ fn changes(protocol: ProtocolName, durable: bool, days: Days, seed: u64, groups:
         }
     };
     run_until(&mut world, "a service", &|world| world.clients().answered() > 20);
-    world.upgrade(world.now_us());
     let mut machines = usize::from(protocol.profile().replicas(1));
     for (place, (protocol, faults, seats)) in groups.iter().enumerate() {
         if days == Days::Bad {
@@ -143,7 +142,6 @@ fn the_disks_of_all_members_that_ever_were_give_too_few_earlier_shares_to_sign()
     };
     let state = |world: &World| world.replica(world.survivors()[0]).system().clone();
     run_until(&mut world, &|world| world.clients().answered() > 20);
-    world.upgrade(world.now_us());
     let mut states = vec![state(&world)];
     for place in 0..4 {
         let mut seats = THERE;

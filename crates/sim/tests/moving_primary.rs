@@ -1,7 +1,7 @@
 //! The primary of distant replicas moves toward the load.
 
 use smr_consensus::ProtocolName::{self, Mencius, Minbft, Paxos, Pbft};
-use smr_replica::{Config, Settings, Version};
+use smr_replica::{Config, Settings};
 use smr_sim::history::Ask;
 use smr_sim::regions::Regions;
 use smr_sim::trace::Trace;
@@ -121,7 +121,6 @@ fn the_primary_stays_if_it_may_not_move_or_would_gain_nothing() {
     let off = Settings::from([("primary_moves".to_owned(), 0)]);
     for (case, setting, local) in [
         ("turned off", setting(Minbft), off),
-        ("an earlier version", Setting { version: Version::V0_3_0, ..setting(Minbft) }, Settings::new()),
         ("one building", Setting { regions: None, ..setting(Minbft) }, Settings::new()),
         ("proposers in turn", Setting { faults: 2, ..setting(Mencius) }, Settings::new()),
         ("three of paxos", Setting { faults: 1, ..setting(Paxos) }, Settings::new()),

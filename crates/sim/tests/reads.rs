@@ -1,7 +1,7 @@
 //! Reads without a slot. The world checks that the state of each contains all commands with earlier answers.
 
 use smr_consensus::ProtocolName::{self, Mencius, Minbft, Paxos, Pbft};
-use smr_replica::{Config, Right, Rights, Version};
+use smr_replica::{Config, Right, Rights};
 use smr_sim::clients::{Kind, NEVER};
 use smr_sim::history::Ask;
 use smr_sim::network::Weather;
@@ -12,17 +12,16 @@ use smr_sim::world::{Setting, World};
 pub(crate) const SECOND_US: u64 = 1_000_000;
 
 /// A service with a value at `k`. Each of three clients has a session, and the contact of its number.
-pub(crate) fn service(protocol: ProtocolName, version: Version, change: fn(&mut Config)) -> World {
-    service_with(protocol, version, |setting| change(&mut setting.config))
+pub(crate) fn service(protocol: ProtocolName, change: fn(&mut Config)) -> World {
+    service_with(protocol, |setting| change(&mut setting.config))
 }
 
-fn service_with(protocol: ProtocolName, version: Version, change: impl Fn(&mut Setting)) -> World {
-    let mut setting = Setting { version, commands: 0, durable: true, ..Setting::calm(protocol) };
+fn service_with(protocol: ProtocolName, change: impl Fn(&mut Setting)) -> World {
+    let mut setting = Setting { commands: 0, durable: true, ..Setting::calm(protocol) };
     setting.client_config = smr_client::Config::default();
     change(&mut setting);
     let mut world = World::new(setting, 1, Trace::off());
     pass(&mut world, 2 * SECOND_US);
-    assert_eq!(world.status(0).version, version);
     (0..3).for_each(|client| world.connect(client, &[client]));
     for round in 0..5 {
         // A simulated client closes its session once, when it is idle after four commands.
@@ -73,27 +72,24 @@ pub(crate) fn take_slots(world: &mut World) -> [bool; 3] {
 #[test]
 fn a_read_takes_no_slot_where_machines_do_not_lie() {
     for protocol in [Paxos, Mencius] {
-        assert_eq!(take_slots(&mut service(protocol, Version::LATEST, |_| ())), [false; 3], "{protocol}");
+        assert_eq!(take_slots(&mut service(protocol, |_| ())), [false; 3], "{protocol}");
     }
 }
 
 #[test]
-fn a_read_takes_a_slot_if_the_service_key_signs_it_or_a_replica_may_not_know_the_query() {
+fn a_read_takes_a_slot_if_the_service_key_signs_it() {
     for protocol in [Pbft, Minbft] {
-        let mut released =
-            service_with(protocol, Version::LATEST, |it| it.client_kinds = vec![Kind::Released]);
+        let mut released = service_with(protocol, |it| it.client_kinds = vec![Kind::Released]);
         assert_eq!(take_slots(&mut released), [true; 3], "{protocol}");
-        assert_eq!(take_slots(&mut service(protocol, Version::V0_3_0, |_| ())), [true; 3], "{protocol}");
     }
     let certified = |config: &mut Config| config.certified_replies = 1;
-    assert_eq!(take_slots(&mut service(Paxos, Version::LATEST, certified)), [true; 3]);
-    assert_eq!(take_slots(&mut service(Pbft, Version::LATEST, certified)), [false; 3]);
-    assert_eq!(take_slots(&mut service(Paxos, Version::V0_1_0, |_| ())), [true; 3]);
+    assert_eq!(take_slots(&mut service(Paxos, certified)), [true; 3]);
+    assert_eq!(take_slots(&mut service(Pbft, certified)), [false; 3]);
 }
 
 #[test]
 fn reads_whose_replies_exceed_the_room_of_a_slot_are_all_answered() {
-    let mut world = service(Paxos, Version::LATEST, |config| {
+    let mut world = service(Paxos, |config| {
         (config.reply_bytes_max, config.slot_reply_bytes_max) = (1 << 10, 1 << 10);
     });
     let value = "v".repeat(600);
@@ -106,7 +102,7 @@ fn reads_whose_replies_exceed_the_room_of_a_slot_are_all_answered() {
 
 #[test]
 fn a_read_that_fails_takes_no_other_request_to_the_log() {
-    let mut world = service(Paxos, Version::LATEST, |config| {
+    let mut world = service(Paxos, |config| {
         (config.reply_bytes_max, config.slot_reply_bytes_max) = (1 << 10, 1 << 10);
     });
     let value = "v".repeat(600);
@@ -132,7 +128,7 @@ fn a_read_that_fails_takes_no_other_request_to_the_log() {
 fn a_read_sees_the_write_that_another_contact_has_just_answered() {
     for protocol in [Paxos, Mencius, Pbft, Minbft] {
         // An application that takes a checkpoint is not at rest, so a read would go through the log then.
-        let mut world = service(protocol, Version::LATEST, |config| {
+        let mut world = service(protocol, |config| {
             (config.checkpoint_slots, config.consensus.log_slots_max) = (1_000, 2_000);
         });
         let mut ordered = 0;
@@ -150,7 +146,7 @@ fn a_read_sees_the_write_that_another_contact_has_just_answered() {
 #[test]
 fn a_contact_that_is_cut_off_answers_no_read_until_it_has_caught_up() {
     for (protocol, alone) in [(Paxos, 0), (Paxos, 1), (Mencius, 0), (Pbft, 1), (Minbft, 1)] {
-        let mut world = service(protocol, Version::LATEST, |_| ());
+        let mut world = service(protocol, |_| ());
         // Clients are numbered after the replicas.
         world.schedule(world.now_us(), Fault::Cut([alone, world.size() + alone].into()));
         pass(&mut world, 1_000);
@@ -165,7 +161,7 @@ fn a_contact_that_is_cut_off_answers_no_read_until_it_has_caught_up() {
 
 #[test]
 fn reads_continue_without_a_slot_while_one_backup_is_down() {
-    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let mut world = service(Paxos, |_| ());
     world.schedule(world.now_us(), Fault::Kill(2));
     let before = world.observer().last_command();
     assert_eq!([0, 1].map(|client| call(&mut world, client, "get k")), ["24", "24"]);
@@ -174,7 +170,7 @@ fn reads_continue_without_a_slot_while_one_backup_is_down() {
 
 #[test]
 fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags() {
-    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let mut world = service(Paxos, |_| ());
     world.schedule(world.now_us(), Fault::Cut([1, world.size() + 1].into()));
     pass(&mut world, 1_000);
     assert_eq!(call(&mut world, 2, "put k new"), "ok");
@@ -196,7 +192,7 @@ fn a_replica_that_has_lost_its_votes_does_not_confirm_the_state_of_one_that_lags
 
 #[test]
 fn a_client_without_rights_reads_nothing() {
-    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let mut world = service(Paxos, |_| ());
     let clients = Some([(world.clients().id(0).0, Right::Read)].into());
     world.set_rights(1, Rights { order: 1, clients });
     pass(&mut world, SECOND_US);
@@ -205,7 +201,7 @@ fn a_client_without_rights_reads_nothing() {
 
 #[test]
 fn a_few_reads_go_through_the_log_and_keep_the_session_active() {
-    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let mut world = service(Paxos, |_| ());
     let takes_slot = |_: &u32| {
         pass(&mut world, SECOND_US);
         let before = world.observer().last_command();
@@ -218,7 +214,7 @@ fn a_few_reads_go_through_the_log_and_keep_the_session_active() {
 
 #[test]
 fn a_late_answer_to_an_earlier_query_does_not_count() {
-    let mut world = service(Paxos, Version::LATEST, |_| ());
+    let mut world = service(Paxos, |_| ());
     [0, 2].into_iter().for_each(|machine| world.schedule(world.now_us(), Fault::Pause(machine, 20_000)));
     let first = ask(&mut world, 1, "get k");
     pass(&mut world, 15_000);

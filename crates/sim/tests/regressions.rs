@@ -194,7 +194,9 @@ fn a_member_that_missed_two_configurations_finds_the_last_although_the_leaver_ha
 fn a_new_member_is_not_blamed_for_a_bad_share_of_its_predecessor() {
     let (mut shares, member) = (Shares::default(), ReplicaId(1));
     let (before, after) = (Statement::Block(Slot(1)), Statement::Block(Slot(2)));
-    let add = |shares: &mut Shares, statement| shares.add(statement, member, None, SignatureShare([7; 96]));
+    let add = |shares: &mut Shares, statement| {
+        shares.add(statement, member, Digest::default(), SignatureShare([7; 96]));
+    };
     let blamed = |shares: &mut Shares, statement| {
         shares.begin(statement, Digest::default(), Enough { agree: 1, shares: 1 }).expect("a share");
         shares.combined(&[member])

@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use smr_consensus::ProtocolName;
 use smr_replica::config::IDLE_MS;
 use smr_replica::witness::{Accepted, DifferenceKind};
-use smr_replica::{Config, Phase, Version};
+use smr_replica::{Config, Phase};
 use smr_sim::check::linear;
-use smr_sim::history::{Ask, Op};
+use smr_sim::history::{Ask, BankOp, Op};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
@@ -185,15 +185,15 @@ fn witnesses_that_differ_form_no_quorum_with_a_replica_that_lagged() {
 }
 
 #[test]
-fn a_replica_that_lagged_gets_no_value_marked_while_a_witness_is_silent() {
+fn a_replica_that_lagged_is_outvoted_by_the_confirmed_results_while_a_witness_is_silent() {
     let groups = [(ProtocolName::Paxos, 1), (ProtocolName::Mencius, 1), (ProtocolName::Paxos, 2)];
     for ((protocol, faults), seed) in groups.into_iter().zip(SEEDS) {
-        let mut service = Service::new(setting(protocol, faults), seed);
+        let config = Config { confirm: 1, ..Config::default() };
+        let mut service = Service::new(Setting { config, ..setting(protocol, faults) }, seed);
         let (all, before) = (service.all.clone(), service.past());
         // Replica 0 keeps running with the old code.
         let (silent, lagging) = all[1..].split_at(faults.into());
         service.world.schedule(service.world.now_us(), Fault::Cut(lagging.iter().copied().collect()));
-        // More slots differ than replicas compare in a period.
         service.world.load(3 * COMMANDS);
         service.until("the second round", |world| world.clients().are_done());
         service.pass(SECOND_US);
@@ -232,7 +232,7 @@ fn replicas_that_lagged_do_not_outvote_the_only_witness() {
 }
 
 #[test]
-fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
+fn one_wrong_result_brings_a_checkpoint_at_which_its_replica_heals_and_retracts_its_digest() {
     for seed in SEEDS {
         let mut service = Service::new(Setting { clients: 1, ..setting(ProtocolName::Pbft, 1) }, seed);
         let slots = service.world.observer().slots();
@@ -242,8 +242,9 @@ fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
             service.world.load(1);
             service.until("an answer", |world| world.clients().are_done());
         }
-        // The checkpoint after the verdict is not on its disk yet.
-        service.step_until(|world| world.replica(3).system().programs.checkpoint() > Slot(slots));
+        let answered_us = service.world.now_us();
+        service.step_until(|world| world.status(3).heals == 1);
+        assert!(service.world.now_us() < answered_us + IDLE_MS * 500, "{}: no alarm", service.what);
         service.restart(&[3], None);
         assert!(service.differing().is_empty(), "{}", service.what);
         service.has_kept_its_history();
@@ -251,14 +252,18 @@ fn a_verdict_voids_the_digest_of_a_result_that_it_corrects() {
     }
 }
 
-/// A service whose only `put` is in the returned slot. Only the slot of a restart certificate has ended its
+/// A service whose only `scan` is in the returned slot. Only the slot of a restart certificate has ended its
 /// scheduler round. Replica 0 has just executed both, and their state is not stable yet.
 fn ended_by_a_restart_certificate(protocol: ProtocolName) -> (Service, Slot) {
     let mut service = Service::new(Setting { commands: 0, ..setting(protocol, 1) }, 1);
-    // In an empty store, a `put` takes a second lock, and so needs a second round.
-    service.world.ask(0, Ask::Kv("a".into(), Op::Put("1".into())));
-    service.step_until(|world| world.observer().last_put() > Slot(0));
-    let slot = service.world.observer().last_put();
+    for key in ["a", "b"] {
+        service.world.ask(0, Ask::Kv(key.into(), Op::Put("1".into())));
+        service.until("an answer", |world| world.clients().are_done());
+    }
+    // A `scan` takes several locks, and so needs a second round.
+    service.world.ask(0, Ask::Bank(BankOp::Neutral("scan a 1".into())));
+    service.step_until(|world| world.observer().last_command() > world.observer().last_put());
+    let slot = service.world.observer().last_command();
     service.all.iter().for_each(|machine| service.world.restart_with_code(*machine, None));
     service.step_until(|world| world.status(0).sealed == Some(slot));
     assert!(service.world.status(0).executed < slot, "{}: the round waits", service.what);
@@ -304,14 +309,4 @@ fn a_service_that_falls_idle_takes_one_checkpoint_and_then_replays_nothing() {
         service.world.load(COMMANDS);
         service.has_kept_its_history();
     }
-}
-
-#[test]
-fn a_service_of_an_earlier_release_stores_no_digests_and_takes_no_idle_checkpoint() {
-    let mut service =
-        Service::new(Setting { version: Version::V0_2_0, ..setting(ProtocolName::Paxos, 1) }, 1);
-    service.pass(QUIET_US);
-    assert_eq!(service.world.status(0).stable, Slot(0));
-    service.restart(&service.all.clone(), Some(&service.past()));
-    service.agrees();
 }

@@ -6,7 +6,7 @@ use smr_crypto::PublicKey;
 use smr_replica::message::PeerMessage;
 use smr_replica::replies::demand::DEMAND_SLOTS;
 use smr_replica::{
-    Config, ConnectionId, Effect, Event, Input, Message, Replica, Scheduling, Statement, Timer, Version,
+    Config, ConnectionId, Effect, Event, Input, Message, Replica, Scheduling, Statement, Timer,
 };
 use smr_sim::clients::Kind;
 use smr_sim::history::{Ask, Op};
@@ -75,20 +75,14 @@ fn a_replacement_and_another_protocol_each_change_all_keys() {
 }
 
 #[test]
-fn reply_keys_begin_with_an_upgrade_and_return_after_a_restart_and_a_restore() {
+fn reply_keys_return_after_a_restart_and_a_restore() {
     // A simulated backup waits for an ordinary checkpoint.
     let config = Setting::calm(Pbft).config;
-    let setting = Setting { version: Version::V0_3_0, durable: true, config, ..setting(Pbft) };
+    let setting = Setting { durable: true, config, ..setting(Pbft) };
     let mut world = World::new(setting, 1, Trace::off());
     world.connect(CURRENT, &[CONTACT]);
-    assert_eq!(write(&mut world, CURRENT, 2).cosigned, 0);
-    let is_new = |message: &PeerMessage| {
-        use PeerMessage::{Cosigned, SharesWanted, SignaturesWanted};
-        matches!(message, Cosigned { .. } | SharesWanted { .. } | SignaturesWanted { .. })
-    };
-    assert!(!between(&world).any(|(_, message)| is_new(message)));
     let events: [fn(&mut World); 3] = [
-        |world| world.upgrade(world.now_us()),
+        |_| {},
         |world| world.schedule(world.now_us(), Fault::Crash(CONTACT, 1_000)),
         |world| {
             let backup = world.back_up().unwrap();

@@ -2,7 +2,7 @@
 //! restores continue to call, with the sessions that they have.
 
 use smr_consensus::ProtocolName;
-use smr_replica::{Scheduling, Version};
+use smr_replica::Scheduling;
 use smr_sim::check::linear::check_kv;
 use smr_sim::check::transfers::check_transfers;
 use smr_sim::history::Record;
@@ -78,9 +78,9 @@ fn goes_back_thrice(setting: Setting, seed: u64, go_back: fn(&mut World, &Backup
 fn no_restore_uses_a_slot_or_a_session_of_an_earlier_history() {
     use ProtocolName::{Ebawa, Mencius, Minbft, Paxos, Pbft};
     for protocol in [Pbft, Paxos, Mencius, Minbft, Ebawa] {
-        for (seed, version) in (1..).zip([Version::V0_1_0, Version::V0_2_0, Version::LATEST]) {
-            let held = goes_back_thrice(Setting { version, ..Setting::calm(protocol) }, seed, World::restore);
-            held.unwrap_or_else(|violation| panic!("{protocol}, {version:?}, seed {seed}: {violation}"));
+        for seed in 1..=3 {
+            let held = goes_back_thrice(Setting::calm(protocol), seed, World::restore);
+            held.unwrap_or_else(|violation| panic!("{protocol}, seed {seed}: {violation}"));
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Reads of an atomic application, which run on the state after a confirmed slot.
 
 use smr_consensus::ProtocolName::{self, Mencius, Paxos, Pbft};
-use smr_replica::Version;
 use smr_sim::check::transfers::check_transfers;
 use smr_sim::clients::Kind;
 use smr_sim::history::{Ask, BankOp};
@@ -14,8 +13,8 @@ use crate::reads::{SECOND_US, answer, pass};
 
 /// Each of three clients has a session, and the contact of its number.
 pub(crate) fn service(protocol: ProtocolName, seed: u64, change: fn(&mut Setting)) -> World {
-    let (application, version) = (TRANSFERS.into(), Version::LATEST);
-    let mut setting = Setting { application, version, commands: 0, durable: true, ..Setting::calm(protocol) };
+    let application = TRANSFERS.into();
+    let mut setting = Setting { application, commands: 0, durable: true, ..Setting::calm(protocol) };
     (setting.client_config, setting.config.confirm) = (smr_client::Config::default(), 1);
     change(&mut setting);
     let mut world = World::new(setting, seed, Trace::off());

@@ -191,17 +191,3 @@ fn under_confirmation_an_event_that_differs_reaches_no_subscriber() {
         assert!(!words(&world, 0).contains(&"(gap)".to_owned()), "{protocol}");
     }
 }
-
-#[test]
-fn an_event_on_which_the_replicas_differ_becomes_a_gap_and_later_ones_follow() {
-    for seed in 1..=2 {
-        let mut world = world(Pbft, None, seed);
-        finish(&mut world, |_| true, |_| ());
-        world.make_mistake(0, Ask::Bank(BankOp::Neutral("differ".into())));
-        world.load(20);
-        finish(&mut world, |_| true, |_| ());
-        check_all(&world);
-        assert!(words(&world, 0).contains(&"(gap)".to_owned()));
-        assert!((0..4).all(|machine| world.status(machine).heals == 0));
-    }
-}

@@ -1,7 +1,7 @@
 //! With the default settings, replicas derive their timeouts and open slots from the distance.
 
 use smr_consensus::ProtocolName;
-use smr_replica::{Config, Scheduling, Settings, Version};
+use smr_replica::{Config, Scheduling, Settings};
 use smr_sim::regions::Regions;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -133,12 +133,4 @@ fn a_value_that_is_set_later_ends_the_tuning_of_that_setting_alone() {
     world.adapt(1, Settings::from([("patience_ms".to_owned(), 500)]));
     run(&mut world, 1);
     assert_eq!(is_tuned(&world), [false, true]);
-}
-
-#[test]
-fn a_service_of_an_earlier_version_is_not_tuned() {
-    let earlier = Setting { version: Version::V0_2_0, ..setting(ProtocolName::Paxos, apart(300), 1) };
-    let mut world = world(earlier, &Settings::new());
-    run(&mut world, 4);
-    assert_eq!(world.status(1).tuned, []);
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 pub use smr_client::connect::BadClient;
 pub use smr_client::{
-    Certified, Client, Config, Failure, IdempotencyKey, KEY_PURGED, KEY_REUSED, KEYS_FULL, NO_KEYS, Proven,
+    Certified, Client, Config, Failure, IdempotencyKey, KEY_PURGED, KEY_REUSED, KEYS_FULL, Proven,
     StreamEvent, StreamFailure, Subscription, Trouble, UNAVAILABLE, Unknown, Worker,
 };
 pub use smr_crypto::IdentityKey;
@@ -58,8 +58,8 @@ pub fn random_key() -> Result<IdentityKey, BadClient> {
 }
 
 fn read_key(path: &Path) -> io::Result<IdentityKey> {
-    let line = io::read_to_string(File::open(path)?.take(KEY_BYTES_MAX))?;
-    let digits = line.trim_start_matches('\u{feff}').trim().strip_prefix(KEY_PREFIX);
+    let line = read_text(path, KEY_BYTES_MAX)?;
+    let digits = line.trim().strip_prefix(KEY_PREFIX);
     // A digest has 32 bytes, too.
     let seed = digits.and_then(|digits| digits.parse().ok()).map(|smr_crypto::Digest(seed)| seed);
     let other = || io::Error::new(io::ErrorKind::InvalidData, "it is no key of `smrcloud key`");
@@ -67,15 +67,15 @@ fn read_key(path: &Path) -> io::Result<IdentityKey> {
 }
 
 fn descriptor(path: &Path) -> Result<Descriptor, ConnectError> {
-    let unreadable = |source| ConnectError::File { path: path.to_owned(), source };
-    let mut text = Vec::new();
-    File::open(path)
-        .map_err(unreadable)?
-        .take(DESCRIPTOR_BYTES_MAX)
-        .read_to_end(&mut text)
-        .map_err(unreadable)?;
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
-    serde_json::from_slice(text).map_err(|source| ConnectError::Descriptor { path: path.to_owned(), source })
+    let text = read_text(path, DESCRIPTOR_BYTES_MAX);
+    let text = text.map_err(|source| ConnectError::File { path: path.to_owned(), source })?;
+    serde_json::from_str(&text).map_err(|source| ConnectError::Descriptor { path: path.to_owned(), source })
+}
+
+fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok(smr_text::decode(&bytes).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?.into_owned())
 }
 
 /// Why there is no client.

@@ -111,7 +111,7 @@ impl<A: Sync + 'static> Commands<A> {
         let (commands, handlers) = commands.into_iter().map(parts).unzip();
         let others = if fallback.is_some() { Others::Passed } else { Others::Refused };
         let outline = Outline { commands, streams: Vec::new(), others, is_strict: false };
-        let dropped = DroppedFields::new("Commands::strict");
+        let dropped = DroppedFields::default();
         Commands { declared: outline.checked(), outline, handlers, fallback, dropped }
     }
 }

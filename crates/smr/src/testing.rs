@@ -91,11 +91,10 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use smr_app::Behaviour;
 use smr_app::host::HostState;
 use smr_app::host::release::Driven as _;
 use smr_app::state::Chunk;
-use smr_app::{Application, CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
+use smr_app::{Application, CommandOutcome, HostCommand, SlotRules, SlotWork};
 use smr_crypto::{Digest, PublicKey};
 use smr_replica::config::COMMAND_BYTES_MAX;
 use smr_trial::interleavings::{Checker, Schedule};
@@ -290,19 +289,18 @@ impl<A: Application> Service<A> {
 
     /// Executes a slot on both replicas and compares them. Returns the replies to its commands.
     fn execute(&mut self, commands: Vec<HostCommand>) -> Vec<Reply> {
-        self.execute_under(commands, &SlotRules::of(Behaviour::LATEST))
+        let work = self.next_slot(commands);
+        self.execute_slot(&work)
     }
 
-    fn execute_under(&mut self, commands: Vec<HostCommand>, rules: &SlotRules) -> Vec<Reply> {
+    fn execute_slot(&mut self, work: &SlotWork) -> Vec<Reply> {
         let texts: Vec<String> =
-            commands.iter().map(|one| String::from_utf8_lossy(one.split().1).into_owned()).collect();
+            work.commands.iter().map(|one| String::from_utf8_lossy(one.split().1).into_owned()).collect();
         let what = if texts.is_empty() { "timed commands".to_owned() } else { texts.join("; ") };
-        let work = self.next_slot(commands);
         let slot = work.slot;
-        let [first, second] =
-            self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone(), rules.clone())));
+        let [first, second] = self.replicas.each_mut().map(|replica| or_panic(replica.execute(work.clone())));
         assert_eq!(first, second, "two replicas answer differently to: {what}");
-        self.events.extend(self.replicas[0].appended(slot));
+        self.events.extend(self.replicas[0].take_appended());
         let [chunks, others] = self.replicas.each_mut().map(|replica| or_panic(replica.checkpoint(slot)));
         assert!(digests(&chunks) == digests(&others), "two replicas come to different states after: {what}");
         if slot.0.is_power_of_two() {
@@ -312,7 +310,7 @@ impl<A: Application> Service<A> {
             }
         }
         let before = self.checkpoint.replace(chunks);
-        self.check(before, &work);
+        self.check(before, work);
         let Outcomes { outcomes, late } = first;
         for ((position, outcome), text) in (0..).zip(&outcomes).zip(texts) {
             if outcome.is_none() {
@@ -330,10 +328,9 @@ impl<A: Application> Service<A> {
         self.slot = self.slot.next();
         let (slot, time) = (self.slot, self.now);
         let seed = Digest::of("SMRCLOUD-TESTING-V1", &[&slot.0.to_le_bytes()]);
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
         // Only a slot without commands starts the delayed ones, so that no command overtakes them.
         let timers = commands.is_empty();
-        SlotWork { slot, time, seed, commands, timers, fill: true, rulings }
+        SlotWork { slot, time, seed, commands, timers, fill: true, rules: SlotRules::default() }
     }
 
     /// Panics at a lost update or a deadlock. `before` is the previous checkpoint, if there is one.

@@ -64,8 +64,9 @@ impl ClientKey {
             Trouble::new(error)
                 .help("where its mode cannot be changed, `--key <(cat FILE)` reads it as it is")
         })?;
-        let bytes = input::bytes_in(file, path, BYTES_MAX).map_err(Trouble::new)?;
-        let digits = str::from_utf8(&bytes).ok().and_then(|text| text.trim().strip_prefix(SECRET_KEY_PREFIX));
+        let text = input::text_in(file, path, BYTES_MAX)
+            .map_err(|error| Trouble::new(format!("this is no client key: {error}")).help(help))?;
+        let digits = text.trim().strip_prefix(SECRET_KEY_PREFIX);
         // A digest has 32 bytes, too.
         let seed = digits.and_then(|digits| digits.parse().ok()).map(|Digest(seed)| ClientKey(seed));
         seed.ok_or_else(|| Trouble::new(format!("{}: this is no client key", path.display())).help(help))

@@ -19,7 +19,7 @@ use smr_node::{Applications, NodeError, comparison, entry, program, rehearsal, r
 use smr_pack::confinement::{self, CannotConfine, Purpose};
 use smr_pack::hiding::Hiding;
 use smr_pack::{CommandLine, Manifest, PACKAGES_FLAG, Pack, TRIAL_VERB, Unpacked, WARNING, packages_of};
-use smr_sdk_host::{Builds, Launch, Remote, Rules, Transport};
+use smr_sdk_host::{Builds, Launch, Remote, Secret, Transport};
 use smr_trial::NotStarted;
 
 use crate::{output, trial_host};
@@ -92,17 +92,18 @@ impl Packed {
             (Some(TRIAL_VERB), Some(dir)) => Ok(self.serve_trial(&dir)),
             (Some("name"), Some(dir)) => {
                 let name: String = start(&dir).map_err(|error| error.to_string())?.names().collect();
-                let is_atomic = self.started.get().is_some_and(|(remote, _)| remote.is_atomic());
                 self.started.get().iter().flat_map(|(_, files)| &files.warning).for_each(|why| warn(why));
                 if matches!(&self.pack.manifest, Manifest::Command(_)) && !self.pack.manifest.is_confined() {
                     Hiding::new().err().iter().for_each(|why| warn(&why.to_string()));
                 }
-                let is_asked = arguments.any(|flag| flag == atomicity::FLAG);
-                if is_asked && self.started.get().is_some_and(|(remote, _)| remote.has_own_snapshot()) {
-                    output::to_stderr(atomicity::OWN_SNAPSHOT);
-                }
-                let declared = if is_atomic && is_asked { Declared::Atomic } else { Declared::NotAtomic };
-                Ok(output::print(&declared.answer(&name)).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
+                let remote = self.started.get().filter(|_| arguments.any(|flag| flag == atomicity::FLAG));
+                let declared = remote.map(|(remote, _)| Declared {
+                    is_atomic: remote.is_atomic(),
+                    has_own_snapshot: remote.has_own_snapshot(),
+                    ..Declared::PLAIN
+                });
+                let answer = declared.map_or_else(|| name.clone(), |declared| declared.answer(&name));
+                Ok(output::print(&answer).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
             }
             (Some(LAUNCH), warning) => {
                 warning.iter().for_each(|why| warn(&why.to_string_lossy()));
@@ -136,16 +137,15 @@ impl Packed {
     fn serve_trial(&self, dir: &Path) -> ExitCode {
         let mut kept = None;
         smr_trial::server::serve(|config, sink| {
-            let (launch, files) = self
-                .unpack(dir.join(std::process::id().to_string()), Rules { secret: None, ..self.pack.rules })
-                .map_err(NotStarted::new)?;
+            let (launch, files) =
+                self.unpack(dir.join(std::process::id().to_string()), None).map_err(NotStarted::new)?;
             kept = Some(files);
             trial_host::start(launch, config, sink).map_err(trial_host::not_started)
         })
     }
 
     /// Unpacks the application into `dir`. Returns how it starts there.
-    fn unpack(&self, dir: PathBuf, rules: Rules) -> Result<(Launch, Unpacked), NodeError> {
+    fn unpack(&self, dir: PathBuf, secret: Option<Secret>) -> Result<(Launch, Unpacked), NodeError> {
         let files = self.pack.unpack(dir, self.cache.as_deref())?;
         let transport = match self.pack.manifest.transport() {
             smr_plan::Transport::Tcp => Transport::Tcp,
@@ -155,11 +155,12 @@ impl Packed {
         command.extend([LAUNCH].into_iter().chain(files.warning.as_deref()).map(OsString::from));
         let builds = if self.pack.manifest.has_siblings() { Builds::Several } else { Builds::One };
         let replica = replica_dir().map(|dir| (secrets::REPLICA_DIR.to_owned(), dir.display().to_string()));
-        let variables = replica
-            .into_iter()
-            .chain([(HAS_SECRET.to_owned(), rules.secret.is_some().to_string())])
-            .collect();
-        Ok((Launch { command, dir: files.dir.path().to_owned(), transport, builds, rules, variables }, files))
+        let variables =
+            replica.into_iter().chain([(HAS_SECRET.to_owned(), secret.is_some().to_string())]).collect();
+        Ok((
+            Launch { command, dir: files.dir.path().to_owned(), transport, builds, secret, variables },
+            files,
+        ))
     }
 
     /// Starts the application for a log, which may change to those of other packs.
@@ -180,7 +181,7 @@ impl Packed {
 
     /// Unpacks the application into `dir`, and starts it there.
     fn start_in(&self, dir: PathBuf) -> Result<(Remote, Unpacked), NodeError> {
-        let (launch, files) = self.unpack(dir, self.pack.rules)?;
+        let (launch, files) = self.unpack(dir, self.pack.secret)?;
         let remote = match self.pack.manifest.is_confined() {
             true => Remote::with_notes(launch, smr_sdk_host::log_at_limited_rate),
             false => Remote::start(launch),
@@ -190,17 +191,15 @@ impl Packed {
 
     /// Turns this process into the application, or runs that in its sandbox.
     fn launch(&self) -> Result<ExitCode, String> {
-        let secret =
-            self.pack.rules.secret.filter(|_| std::env::var(HAS_SECRET).is_ok_and(|it| it == "true"));
-        let rules = Rules { secret, ..self.pack.rules };
+        let secret = self.pack.secret.filter(|_| std::env::var(HAS_SECRET).is_ok_and(|it| it == "true"));
         let mut command = match &self.pack.manifest {
             Manifest::Command(line) if self.pack.manifest.is_confined() => {
-                return confine(&line.under(&rules))
+                return confine(&line.with_variables(secret))
                     .map_err(|error| format!("cannot confine the application: {error}"));
             }
-            Manifest::Command(line) => without_keys(&line.under(&rules), self.cache.as_deref())
+            Manifest::Command(line) => without_keys(&line.with_variables(secret), self.cache.as_deref())
                 .map_err(|error| format!("cannot hide the keys from the application: {error}"))?,
-            Manifest::Image(image) => container::prepare(image, &rules).map_err(|error| error.to_string())?,
+            Manifest::Image(image) => container::prepare(image, secret).map_err(|error| error.to_string())?,
         };
         let error = command.exec();
         Err(format!("cannot run {}: {error}", command.get_program().display()))

@@ -32,6 +32,10 @@ impl Passphrase {
             }
             None => self.asked()?,
         };
+        // It could not be typed. A known one must still open its backup.
+        if self == Passphrase::New && passphrase.contains('\0') {
+            return Err(Trouble::new("the passphrase has zero bytes").help("save its file as UTF-8"));
+        }
         if passphrase.is_empty() { Err(Trouble::new("the passphrase is empty")) } else { Ok(passphrase) }
     }
 
@@ -67,9 +71,7 @@ fn in_file(path: &Path) -> Result<String, Trouble> {
         Trouble::new(error)
             .help("where its mode cannot be changed, `--passphrase-file <(cat FILE)` reads it as it is")
     })?;
-    let bytes = input::bytes_in(file, path, BYTES_MAX).map_err(Trouble::new)?;
-    let text = String::from_utf8(bytes)
-        .map_err(|_| Trouble::new(format!("{}: it is not in UTF-8; save it in UTF-8", path.display())))?;
+    let text = input::text_in(file, path, BYTES_MAX).map_err(Trouble::new)?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
     let line = line.strip_suffix('\r').unwrap_or(line);
     if line.contains(['\n', '\r']) {
@@ -98,5 +100,7 @@ mod tests {
         }
         assert!(read("a\nb\n").expect_err("two lines").contains("one line"));
         assert!(read("\n").expect_err("nothing").contains("empty"));
+        assert_eq!(read("a\0b\0"), Ok("a\0b\0".to_owned()));
+        assert!(Passphrase::New.read(Some(&path)).is_err());
     }
 }

@@ -1,6 +1,5 @@
-//! The two promises to users of a release: its programs still compile, and its data still opens.
+//! The data that releases stored still opens.
 
-mod enums;
-mod literals;
 mod ports;
+mod programs;
 mod stored;

@@ -25,7 +25,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["commands"],
             &["supervisor"],
             &["reconciler"],
-            &["planner"],
+            &["planner", "salvage"],
             &["inventory"],
             &["state"],
             &["provider"],
@@ -68,10 +68,13 @@ const EDGES: &[&str] = &[
     "client/src/connect",
     "transport/src",
     "docker/src",
+    "http/src",
     "os/src",
     "wire-fuzz/src/pins",
     "wire-fuzz/src/runs",
 ];
+
+const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 fn code_map() -> &'static str {
     ARCHITECTURE
@@ -161,13 +164,10 @@ fn the_code_map_fits_one_screen() {
 }
 
 #[test]
-fn a_library_is_listed_as_stable_or_marked_as_internal() {
+fn only_smr_is_listed_as_stable() {
     let page = read(&crates().join("../docs/reference/stability.md"));
-    for name in floors().into_keys() {
-        let Ok(root) = fs::read_to_string(crates().join(name).join("src/lib.rs")) else { continue };
-        let is_listed = page.contains(&format!("(../../crates/{name}/src/lib.rs)"));
-        assert_ne!(is_listed, root.contains("//! **Internal to SMRCloud**"), "{name}");
-    }
+    let is_listed = |name: &&str| page.contains(&format!("(../../crates/{name}/src/lib.rs)"));
+    assert_eq!(Vec::from_iter(floors().into_keys().filter(is_listed)), ["smr"]);
 }
 
 #[test]
@@ -317,6 +317,29 @@ fn only_the_simulated_edge_signs_with_a_hash() {
         }
     }
     assert!(named > 2, "the check looks in the wrong place");
+}
+
+/// Old behaviour lives in old executables, and old stored forms in `migrate`.
+#[test]
+fn no_crate_but_migrate_names_an_earlier_release_or_format() {
+    let names_release = |line: &str| {
+        let mut numbers = line.split(|it: char| !it.is_ascii_digit() && !matches!(it, '.' | '_'));
+        numbers.any(|it| RELEASES.contains(&it.trim_matches(['.', '_']).replace('_', ".").as_str()))
+    };
+    let compares_format =
+        |line: &str| ["< FORMAT", "<= FORMAT", ">= FORMAT"].iter().any(|it| line.contains(it));
+    assert!(names_release("Version::V0_3_0") && names_release("up to 0.2.0.") && !names_release("10.0.1.0"));
+    let mut found = Vec::new();
+    for name in floors().into_keys().filter(|name| *name != "migrate") {
+        let mut files = Vec::new();
+        sources(&crates().join(name).join("src"), &mut files);
+        for file in files.iter().filter(|file| !file.to_string_lossy().contains("tests")) {
+            let code = without_tests(&read(file));
+            let lines = code.lines().filter(|line| names_release(line) || compares_format(line));
+            found.extend(lines.map(|line| format!("{}: {}", file.display(), line.trim())));
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]

@@ -33,7 +33,7 @@ mod installed;
 mod keys;
 mod kill;
 mod kubernetes;
-mod languages;
+pub(crate) mod languages;
 mod members;
 mod memory;
 mod mishaps;
@@ -41,7 +41,7 @@ mod monitoring;
 mod moves;
 mod offer;
 mod places;
-mod project;
+pub(crate) mod project;
 mod rescues;
 mod restores;
 mod returns;
@@ -68,7 +68,7 @@ const POLL: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(400);
 
 /// Waits until `done` returns true. A check often starts a process, so the pauses grow with the wait.
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut done: impl FnMut() -> bool) {
     let began = Instant::now();
     while !done() {
         assert!(began.elapsed() < DEADLINE, "{what}: not after {DEADLINE:?}");

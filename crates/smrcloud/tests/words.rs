@@ -51,7 +51,6 @@ const RELEASED: &[&str] = &[
     "mended`",
     "write as tell",
     "as Tell",
-    "as begin_anew",
     "\"anew\"",
     "\"begin_anew\"",
     "\"goes_on\"",

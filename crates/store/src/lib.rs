@@ -43,8 +43,6 @@
 //! # Assumptions about disks
 //! A torn write changes no byte outside of its range, even in the same sector. A synced file keeps its bytes
 //! unless it is damaged. Names are durable once their directory is synced.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 

@@ -1,6 +1,4 @@
 //! The attribute `smr::stored`. It is re-exported by the crate `smr`, and of no use without it.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 use proc_macro::TokenStream;
 

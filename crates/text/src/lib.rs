@@ -1,15 +1,15 @@
 //! Text that people type or read. All of it is pure.
 //!
-//! - Reading: [`units`] has durations and sizes, and [`numbers`] shares, rates and prices. A [`problem`] is
-//!   an error in a file, with its position and a correction.
+//! - Reading: [`decode`] turns the bytes of a file into text. [`units`] has durations and sizes, and
+//!   [`numbers`] shares, rates and prices. A [`problem`] is an error in a file, with its position and a
+//!   correction.
 //! - Writing: [`words`] wraps, quotes and suggests spellings. [`time`], [`replicas`] and [`shell`] have
 //!   parts of messages. [`untrusted`] makes text from other programs safe to print. [`layout`] fits lines
 //!   and tables into a terminal.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "internal to the project: a comment says what a name does not")]
 
+mod encoding;
 pub mod layout;
 pub mod numbers;
 pub mod problem;
@@ -19,3 +19,5 @@ pub mod time;
 pub mod units;
 pub mod untrusted;
 pub mod words;
+
+pub use encoding::{Malformed, decode, unmarked};

@@ -6,8 +6,6 @@
 //! - [`address`]: addresses as people write them;
 //! - [`dial`]: TCP connections to them, which notice that the other machine has vanished;
 //! - [`outbound`]: HTTP requests to URLs that others have chosen.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 pub mod address;
 pub mod dial;

@@ -47,7 +47,6 @@ pub struct Limits {
 
 /// Why a request has no usable answer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Failure {
     /// Nothing was sent.
     #[error(transparent)]

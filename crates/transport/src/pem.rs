@@ -95,11 +95,10 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Unusable> {
     if all.is_empty() { Err(unusable(file, "certificate")("it has none")) } else { Ok(all) }
 }
 
-/// Without the byte order mark of some editors.
 #[expect(clippy::disallowed_methods, reason = "a server reads these files once, at its start")]
 fn read(file: &Path, what: &'static str) -> Result<Vec<u8>, Unusable> {
     let bytes = std::fs::read(file).map_err(unusable(file, what))?;
-    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+    Ok(smr_text::decode(&bytes).map_err(unusable(file, what))?.as_bytes().to_vec())
 }
 
 /// `rustls` gives these causes only as text.

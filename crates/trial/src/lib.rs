@@ -8,8 +8,6 @@
 //! So replicas share no global variable, and a trial survives a program that exits or hangs.
 //! Each process serves a [`local`] replica; Rust's test kit has two of them in the process of the test.
 //! [`interleavings`] compares commands that ran side by side with their serial orders.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 mod caller;
 mod error;

@@ -12,8 +12,7 @@ use smr_app::host::release::Driven;
 use smr_app::host::release::driver::{Driver, Inbox};
 use smr_app::state::{Chunk, Section};
 use smr_app::{
-    AnyHost, Application, Behaviour, CommandOutcome, CommandResult, Host, HostEvent, LateOutcome, SlotRules,
-    SlotWork, Strategy, WhichCommand,
+    AnyHost, Application, CommandOutcome, CommandResult, Host, HostEvent, LateOutcome, SlotWork, Strategy,
 };
 use smr_replica::config::ENDLESS_MS;
 use smr_wire::Slot;
@@ -69,9 +68,9 @@ impl LocalReplica {
     ///
     /// # Errors
     /// The slot does not end.
-    pub fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<Outcomes, Stall> {
+    pub fn execute(&mut self, work: SlotWork) -> Result<Outcomes, Stall> {
         self.observer.clear();
-        self.host().execute_under(work, rules).map_err(|error| Stall::Failed(error.to_string()))?;
+        self.host().execute(work).map_err(|error| Stall::Failed(error.to_string()))?;
         let event = self.wait()?;
         let HostEvent::Executed { outcomes, mut late, .. } = event else { unreachable!("{event:?}") };
         late.retain(|late| !late.is_push());
@@ -106,11 +105,10 @@ impl LocalReplica {
         }
     }
 
-    /// The events that the last slot, `slot`, has appended to streams.
+    /// The events that the last slot has appended to streams.
     #[must_use]
-    pub fn appended(&self, slot: Slot) -> Vec<Event> {
-        // The results of a slot with thousands of commands take long to read.
-        if self.driver.has_streams() { Event::all_in(&self.results(slot)) } else { Vec::new() }
+    pub fn take_appended(&self) -> Vec<Event> {
+        Event::all_in(&self.take_results())
     }
 
     /// The spawned and delayed commands of the last slot.
@@ -123,8 +121,8 @@ impl LocalReplica {
         self.observer.take_failures()
     }
 
-    pub(crate) fn results(&self, slot: Slot) -> Vec<CommandResult> {
-        (0..).map_while(|index| self.host().result(slot, &WhichCommand::Nth(index))).collect()
+    pub(crate) fn take_results(&self) -> Vec<CommandResult> {
+        self.observer.take_results()
     }
 
     pub(crate) fn process(&self) -> Option<&dyn Process> {
@@ -218,8 +216,8 @@ impl<A: Application> Scratch for Fresh<'_, A> {
     fn run(&mut self, schedule: Schedule, state: &[Chunk], work: &SlotWork) -> Result<Ran, String> {
         let mut replica = LocalReplica::seeded((self.0)(), schedule, 1);
         replica.restore(work.slot.minus(1), state.to_vec())?;
-        let executed = replica.execute(work.clone(), SlotRules::of(Behaviour::LATEST));
+        let executed = replica.execute(work.clone());
         let Outcomes { outcomes, late } = executed.map_err(|stall| stall.to_string())?;
-        Ok(Ran { outcomes, late, results: replica.results(work.slot), state: replica.checkpoint(work.slot)? })
+        Ok(Ran { outcomes, late, results: replica.take_results(), state: replica.checkpoint(work.slot)? })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, CommandResult, LateOutcome, Place, SlotRules, SlotWork};
+use smr_app::{CommandOutcome, CommandResult, LateOutcome, Place, SlotWork};
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
@@ -18,10 +18,7 @@ pub(crate) const VARIABLE: &str = "SMRCLOUD_TRIAL";
 pub(crate) const SEQUENTIAL: &str = "sequential";
 
 /// Rises whenever a message changes, because a Rust program may be built with another release.
-pub(crate) const VERSION: u32 = 2;
-
-/// The version of release 0.3.0. A trial still speaks it.
-pub(crate) const FIRST_VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 3;
 
 #[derive(Default, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Hello {
@@ -35,7 +32,7 @@ pub(crate) struct Hello {
 #[derive(BorshSerialize, BorshDeserialize)]
 pub(crate) enum Request {
     /// `Result<Executed, Endless>`.
-    Execute(Box<(SlotWork, SlotRules)>),
+    Execute(Box<SlotWork>),
     /// `Vec<Sent>`.
     Checkpoint(Slot),
     /// As [`Executed::due`].
@@ -58,26 +55,10 @@ pub(crate) enum Request {
         current: Vec<Chunk>,
         reversed: Vec<Chunk>,
     },
-    /// `Report`, or `()` in the first version.
     Rehearse(StateAt),
-    /// Not in the first version.
     Migrations,
-    /// Whether a snapshot can answer this command. Not in the first version.
+    /// Whether a snapshot can answer this command.
     OnlyReads(Vec<u8>),
-}
-
-impl Request {
-    /// The bytes for a process that speaks `version`.
-    pub(crate) fn encoded(&self, version: u32) -> std::io::Result<Vec<u8>> {
-        match self {
-            Request::Execute(slot) if version == FIRST_VERSION => {
-                let (work, SlotRules { over_limit, json_numbers, is_replay, begins_release, reverses, .. }) =
-                    &**slot;
-                borsh::to_vec(&(0_u8, work, over_limit, json_numbers, is_replay, begins_release, reverses))
-            }
-            _ => borsh::to_vec(self),
-        }
-    }
 }
 
 /// The state after a slot, and the agreed time.

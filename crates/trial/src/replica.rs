@@ -8,15 +8,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use borsh::BorshDeserialize;
+use smr_app::SlotWork;
 use smr_app::state::Chunk;
-use smr_app::{SlotRules, SlotWork};
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::{NotStarted, TrialError};
 use crate::interleavings::Schedule;
-use crate::messages::{
-    Endless, Executed, FIRST_VERSION, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION,
-};
+use crate::messages::{Endless, Executed, Hello, KnownChunks, Request, SEQUENTIAL, VARIABLE, VERSION};
 use crate::processes;
 use crate::program::{Limits, Machine, Printed, Program};
 
@@ -34,8 +32,6 @@ pub(crate) enum Role {
 /// Dropping it ends its process.
 pub(crate) struct Replica {
     pub(crate) hello: Hello,
-    /// Of the messages that its process speaks.
-    pub(crate) version: u32,
     /// The time of the earliest delayed command or end of a wait.
     pub(crate) due: Option<Timestamp>,
     process: Child,
@@ -76,7 +72,6 @@ impl Replica {
         command.env(VARIABLE, if schedule == Schedule::Sequential { SEQUENTIAL } else { "auto" });
         Ok(Replica {
             hello: Hello::default(),
-            version: VERSION,
             due: None,
             process: command.env_remove("SMRCLOUD_TOKEN").spawn().map_err(cannot_run)?,
             socket: BufReader::new(socket),
@@ -89,14 +84,14 @@ impl Replica {
 
     fn greeted(mut self) -> Result<Replica, TrialError> {
         self.wait(Duration::MAX)?;
-        let exited = |error| {
-            NotStarted::new(format!("{error}. A Rust program must call `smr::main` of 0.3.0 or later"))
-        };
-        self.version = self.read().map_err(exited)?;
-        if !(FIRST_VERSION..=VERSION).contains(&self.version) {
-            return Err(NotStarted::new(
-                "it is built with a later release of the crate `smr`; upgrade smrcloud",
-            )
+        let exited = |error| NotStarted::new(format!("{error}. A Rust program must call `smr::main`"));
+        let version: u32 = self.read().map_err(exited)?;
+        if version != VERSION {
+            return Err(NotStarted::new(if version < VERSION {
+                "it is built with an earlier version of the crate `smr`; build it with that of this smrcloud"
+            } else {
+                "it is built with a later version of the crate `smr`; upgrade smrcloud"
+            })
             .into());
         }
         self.hello = match self.read::<Result<Hello, NotStarted>>()? {
@@ -108,8 +103,8 @@ impl Replica {
     }
 
     /// Starts a slot. [`Replica::executed`] waits for it.
-    pub(crate) fn give(&mut self, work: &SlotWork, rules: &SlotRules) -> Result<(), TrialError> {
-        self.send(&Request::Execute(Box::new((work.clone(), rules.clone()))))
+    pub(crate) fn give(&mut self, work: &SlotWork) -> Result<(), TrialError> {
+        self.send(&Request::Execute(Box::new(work.clone())))
     }
 
     pub(crate) fn executed(&mut self) -> Result<Result<Executed, Endless>, TrialError> {
@@ -145,7 +140,7 @@ impl Replica {
 
     fn send(&mut self, request: &Request) -> Result<(), TrialError> {
         assert!(!std::mem::replace(&mut self.is_busy, true), "the last request has no answer yet");
-        let sent = request.encoded(self.version).and_then(|bytes| self.socket.get_mut().write_all(&bytes));
+        let sent = borsh::to_vec(request).and_then(|bytes| self.socket.get_mut().write_all(&bytes));
         sent.map_err(|_| self.kill())
     }
 

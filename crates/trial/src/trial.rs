@@ -13,11 +13,10 @@ mod stopwatch;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use smr_app::Behaviour;
 use smr_app::host::HostState;
 use smr_app::host::with_time;
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, Deadlines, HostCommand, Rulings, SlotRules, SlotWork, Timer, Write};
+use smr_app::{CommandOutcome, HostCommand, SlotRules, SlotWork, Timer, Write};
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
@@ -51,7 +50,7 @@ pub struct Trial {
     /// The last checkpoint of the first replica.
     checkpoint: (Slot, Vec<Chunk>),
     /// The slots after it.
-    log: Vec<(SlotWork, SlotRules)>,
+    log: Vec<SlotWork>,
     /// Number of commands that wait on a condition.
     waiting: usize,
     /// The parked timers that were reported, by time.
@@ -157,11 +156,10 @@ impl Trial {
         if self.slot.0.is_power_of_two() && self.program.fuzzing.is_none() {
             self.kill(Role::Second, 0)?;
         }
-        let work = self.next_slot(commands);
-        let mut rules = SlotRules::of(Behaviour::LATEST);
-        rules.over_limit = over_limit;
-        rules.begins_release = std::mem::take(&mut self.begins_release);
-        let [first, second] = self.decide(work, rules)?;
+        let mut work = self.next_slot(commands);
+        work.rules.over_limit = over_limit;
+        work.rules.begins_release = std::mem::take(&mut self.begins_release);
+        let [first, second] = self.decide(work)?;
         self.waiting += first.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         self.waiting = self.waiting.saturating_sub(first.late.len());
         let mut differences = differences::between(&first, &second);
@@ -197,8 +195,7 @@ impl Trial {
         self.slot = self.slot.next();
         let (slot, time, timers) = (self.slot, self.now, commands.is_empty());
         let seed = Digest::of("SMRCLOUD-TRIAL-V1", &[&time.0.to_le_bytes()]);
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        SlotWork { slot, time, seed, commands, timers, fill: true, rulings }
+        SlotWork { slot, time, seed, commands, timers, fill: true, rules: SlotRules::default() }
     }
 
     fn newly_parked(&mut self) -> Vec<Timer> {
@@ -287,8 +284,8 @@ impl Trial {
 
     /// Checks the last slot of the log, unless its result has another cause than the order of its commands.
     fn check(&mut self, started: &Started) -> Findings {
-        let ((work, rules), earlier) = self.log.split_last().expect("a slot was executed");
-        let is_plain = work.rulings.stops.is_empty() && rules.over_limit.is_empty() && !self.has_diverged;
+        let (work, earlier) = self.log.split_last().expect("a slot was executed");
+        let is_plain = work.rules.stops.is_empty() && work.rules.over_limit.is_empty() && !self.has_diverged;
         let is_serial = self.replicas[0].hello.is_atomic || self.program.schedule() == Schedule::Sequential;
         if !is_plain || is_serial || !self.checker.wants(work, started) {
             return Findings::default();
@@ -298,9 +295,9 @@ impl Trial {
         if self.replayed.0 < self.checkpoint.0 {
             self.replayed = self.checkpoint.clone();
         }
-        for (work, rules) in earlier {
+        for work in earlier {
             if work.slot > self.replayed.0 {
-                match scratch.run_under(Schedule::Auto, &self.replayed.1, work, rules) {
+                match scratch.try_run(Schedule::Auto, &self.replayed.1, work) {
                     Ok(ran) => self.replayed = (work.slot, ran.state),
                     Err(why) => {
                         let why = format!("undecided whether commands lose an update: {why}.");
@@ -313,19 +310,19 @@ impl Trial {
     }
 
     /// Executes a slot on both replicas. As in a service, they begin again without a command that never ends.
-    fn decide(&mut self, mut work: SlotWork, rules: SlotRules) -> Result<[Executed; 2], TrialError> {
+    fn decide(&mut self, mut work: SlotWork) -> Result<[Executed; 2], TrialError> {
         loop {
-            self.replicas.iter_mut().try_for_each(|replica| replica.give(&work, &rules))?;
+            self.replicas.iter_mut().try_for_each(|replica| replica.give(&work))?;
             match (self.replicas[0].executed()?, self.replicas[1].executed()?) {
                 (Ok(first), Ok(second)) => {
-                    self.log.push((work, rules));
+                    self.log.push(work);
                     return Ok([first, second]);
                 }
                 (Err(Endless { place, crashes }), _) | (_, Err(Endless { place, crashes })) => {
                     if self.program.fuzzing.is_some() {
                         return Err(if crashes { TrialError::Crashes } else { TrialError::Hangs });
                     }
-                    work.rulings.stops.push(place);
+                    work.rules.stops.push(place);
                 }
             }
             self.begin_again()?;
@@ -347,8 +344,8 @@ impl Trial {
         let endless = |_| TrialError::Failed("a command that has ended before does not end now".to_owned());
         let replica = &mut self.replicas[index];
         replica.restore(self.checkpoint.0, &self.checkpoint.1)?;
-        for (work, rules) in &self.log {
-            replica.give(work, rules)?;
+        for work in &self.log {
+            replica.give(work)?;
             replica.executed()?.map_err(endless)?;
         }
         Ok(())

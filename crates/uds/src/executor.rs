@@ -25,9 +25,7 @@ use crate::task::{Job, Sink, TaskEnd};
 use shared::{Admission, Shared};
 use stand::Kind;
 
-#[doc(hidden)]
 pub use current::without_task;
-#[doc(hidden)]
 pub use helping::poll_woken;
 pub use seeded::Seeded;
 pub use shared::Suspension;

@@ -11,8 +11,6 @@
 //! - [`text`]: random changes to texts.
 //! - [`pins`]: pins the encodings of sample values by their hashes in a file.
 //! - [`runs`]: the length of a fuzzer's run, and how to repeat a failure.
-//!
-//! **Internal to SMRCloud**: its interface may change with any release. See `docs/reference/stability.md`.
 
 #![allow(missing_docs, reason = "only this workspace uses this crate, and most names are plain")]
 

@@ -20,8 +20,7 @@ use smr_crypto::{Claim, Digest, IdentityKey, PublicKey, Signature, Verifier};
 
 use crate::ids::{ClientId, Epoch, RequestNumber, ServiceId, SessionId, Slot, Timestamp};
 
-/// Version of all messages in this module and between replicas. Once there is a later version, replicas also
-/// speak the one before it.
+/// Version of all messages in this module and between replicas.
 pub const WIRE_VERSION: u16 = 1;
 
 /// Largest number of commands in a request.
@@ -117,8 +116,7 @@ pub enum Call {
         /// 1..=[`REQUEST_COMMANDS_MAX`] commands in ascending order of their numbers.
         commands: Vec<Command>,
     },
-    /// Ends a session that its client no longer needs. There is no reply. A contact of an earlier release
-    /// does not know this call, and ends the connection.
+    /// Ends a session that its client no longer needs. There is no reply.
     Close {
         /// The session.
         session: SessionId,
@@ -331,9 +329,6 @@ impl CommandId {
         CommandId { session: SessionId(0), number: RequestNumber(nonce) }
     }
 }
-
-/// The earlier name of [`CommandId`].
-pub type About = CommandId;
 
 /// The outcome of one command, with its proof.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -646,7 +641,7 @@ pub enum BadCertificate {
 }
 
 /// All that a client needs to know of a service. It is public and never changes. Unknown fields in a file are
-/// ignored, so that later releases can add some.
+/// ignored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Descriptor {
     /// Name of the service, for people.

@@ -26,7 +26,6 @@ pub struct CosignedReply {
 
 /// Proof of a [`CosignedReply`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum CosignedProof {
     /// The reply is in the block of a slot, with [`Reply::leaf`] or [`crate::web::Bound::leaf`].
     Block(Branch),
@@ -138,7 +137,6 @@ impl ReadRequest {
 
 /// Reason to refuse a [`CosignedProof`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum BadProof {
     /// A path does not have the shape that its index and count require.
     #[error("a Merkle path of the proof is malformed")]

@@ -1,8 +1,5 @@
 //! The delivery of single events to a [consumer](crate::stream::ConsumerVerb): attempts, skips and
 //! redeliveries.
-//!
-//! The host answers these requests from release 0.4.0 on. Under release 0.3.0, they are unknown commands that
-//! reach no handler, so a client may try one.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -42,7 +39,6 @@ impl Request {
 
 /// The operations. Those without an answer of their own get [`Answer::Status`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Verb {
     /// Changes nothing.
     Status,
@@ -95,7 +91,6 @@ impl Verb {
 
 /// What a worker says of an attempt. A success is an acknowledgement.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Report {
     /// The attempt counts as failed if the lease expires before the worker reports again.
     Begins,
@@ -110,7 +105,6 @@ pub enum Report {
 
 /// The result of a [`Request`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Answer {
     /// After the operation.
     Status(DeliveryStatus),

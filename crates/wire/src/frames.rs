@@ -6,8 +6,8 @@
 //!          <- ContactFrame::Cosigned ---          or a reply with another proof
 //! ```
 //!
-//! The messages of earlier protocols keep their bytes and their meaning. So these types read and write all
-//! protocols, and only a client that sends a new frame receives one.
+//! The messages of `smr-client/1` to `/4` have the same bytes and meaning here. So these types read and write
+//! all protocols, and only a client that sends a frame of `/5` receives one.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -28,7 +28,6 @@ const COSIGNED: u8 = 5;
 
 /// The keys that may sign the replies to a request, where the channel is no proof.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Accepts {
     /// Only the service key.
     ServiceKey,
@@ -38,9 +37,8 @@ pub enum Accepts {
 
 /// A frame from a client to a contact.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ClientFrame {
-    /// A message of the earlier protocols. A request in it has [`Accepts::ServiceKey`].
+    /// A message that all protocols have. A request in it has [`Accepts::ServiceKey`].
     Basic(ToContact),
     /// A request with [`Accepts::ReplyKeys`].
     Cosignable(Request),
@@ -68,9 +66,8 @@ impl ClientFrame {
 
 /// A frame from a contact to a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ContactFrame {
-    /// A message of the earlier protocols.
+    /// A message that all protocols have.
     Basic(FromContact),
     /// The certificate for the following cosigned replies on this connection.
     ReplyKeys(ReplyKeyCertificate),

@@ -4,11 +4,8 @@
 //!   TimedCommand { deadline_ms: 0, bytes: MARK | key | deadline_ms | kept_ms | replaces | command }
 //! ```
 //!
-//! Before release 0.3.0, the log takes such a command for an expired one, so it never executes there. A
-//! client does not send it to such a service at all; see [`SessionId::is_of_0_3`].
-//!
 //! A command with the header [`KeyHeader::acknowledging`] consists of [`Acknowledgement`]s. Its deadline
-//! is 0, so it expires under each release, and no application receives it.
+//! is 0, so it expires, and no application receives it.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
@@ -90,8 +87,8 @@ impl KeyHeader {
     }
 }
 
-/// The caller has the answer for a key, and will not repeat the call. From release 0.4.0 on, this shortens
-/// the time of the key, unless a checkpoint lies between the end of its command and the acknowledgement.
+/// The caller has the answer for a key, and will not repeat the call. This shortens the time of the key,
+/// unless a checkpoint lies between the end of its command and the acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Acknowledgement {
     /// The key.

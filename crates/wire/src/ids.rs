@@ -116,19 +116,12 @@ impl SessionId {
         SessionId((slot.0 << 16) | index as u64)
     }
 
-    /// Lowest index in an id from release 0.3.0 on. Slots have fewer entries, so earlier ids have lower ones.
-    pub const INDEX_MIN_0_3: u16 = 1 << 14;
+    /// Lowest index in the id of a new session. Clients of the protocol may take a lower one as proof that
+    /// the service keeps no idempotency keys.
+    pub const INDEX_MIN: u16 = 1 << 14;
 
     /// The highest byte in the id of stale reads. No slot below 2^47 opens such a session.
-    #[doc(hidden)]
     pub const STALE_MARK: u64 = 0xfe;
-
-    /// Whether the service followed release 0.3.0 or a later one when it opened this session. The reply with
-    /// the id is certified, so no single replica can deceive a client about that.
-    #[must_use]
-    pub const fn is_of_0_3(self) -> bool {
-        self.0 & 0xffff >= SessionId::INDEX_MIN_0_3 as u64
-    }
 }
 
 impl Timestamp {

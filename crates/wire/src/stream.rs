@@ -86,7 +86,6 @@ impl FromStr for Cursor {
 
 /// Where a read begins. Its text is `oldest`, `newest` or a cursor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Start {
     /// With the oldest event that the stream has kept.
     Oldest,
@@ -213,7 +212,6 @@ impl Request {
 
 /// The operations on a stream.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Verb {
     /// Answered by [`Answer::Page`], at once.
     Read(Start),
@@ -239,7 +237,6 @@ impl Verb {
 
 /// The operations on a consumer. Those without an answer of their own get [`Answer::Done`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum ConsumerVerb {
     /// Takes or renews the lease, and creates the consumer if necessary. Answered by [`Answer::Lease`].
     Claim {
@@ -275,7 +272,6 @@ pub enum ConsumerVerb {
 
 /// The result of a [`Request`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Answer {
     /// The operation has taken effect.
     Done,
@@ -355,7 +351,6 @@ pub struct SetAside {
 
 /// The reason why the service refuses a [`Request`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum StreamError {
     /// A private stream is not distinguished from a missing one.
     #[error("the program declares no readable stream of this name")]

@@ -5,8 +5,7 @@
 //!           <- Bound ----         <- Reply -------------------------- the leaf has the envelope's digest
 //! ```
 //!
-//! All types have their Borsh encoding. Clients in other languages rely on it. Services know envelopes from
-//! release 0.4.0 on.
+//! All types have their Borsh encoding. Clients in other languages rely on it.
 
 mod bound;
 mod denial;
@@ -54,7 +53,6 @@ pub struct Envelope {
 
 /// The party that asks, with the key that signs the envelope.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Sender {
     /// The client whose request carries the envelope, with its own rights. The signature is ignored.
     Client,
@@ -68,7 +66,6 @@ pub enum Sender {
 
 /// The kinds of questions. All but a call are answered by a [`Standing`].
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Content {
     /// A command for the application, or a read of a stream.
     Call {

@@ -90,7 +90,7 @@ type worker struct {
 type lease struct {
 	Epoch  uint64 `json:"epoch"`
 	Cursor string `json:"cursor"`
-	// CountsAttempts is false before release 0.4.0. Each worker counts alone then.
+	// Without CountsAttempts, each worker counts alone.
 	CountsAttempts bool `json:"counts_attempts"`
 }
 

@@ -1,18 +1,17 @@
 """A host whose messages a test chooses, for cases that `smrcloud try` cannot bring about."""
 
 import socket
-from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from queue import SimpleQueue
-
-import grpc
 
 from smrcloud import Application
 from smrcloud._generated import application_pb2 as pb
 
 # Only a failing test waits this long.
 TIMEOUT_S = 60
+
+RULES = "deterministic,strict,keep-fields"
 
 
 class Host:
@@ -50,29 +49,6 @@ class Host:
         self._pool.shutdown()
 
     def _listen(self) -> int:
-        attach = grpc.stream_stream_rpc_method_handler(
-            self._attach, pb.FromApplication.FromString, pb.FromHost.SerializeToString
-        )
-        service = grpc.method_handlers_generic_handler("smrcloud.v1.Host", {"Attach": attach})
-        self._server = grpc.server(self._pool, [service])
-        port = self._server.add_insecure_port("127.0.0.1:0")
-        self._server.start()
-        return port
-
-    def _cut(self) -> None:
-        self._server.stop(grace=None).wait()
-
-    def _attach(self, messages: Iterator[pb.FromApplication], _: object) -> Iterator[pb.FromHost]:
-        self._pool.submit(self._collect, messages)
-        return iter(self._outbox.get, None)
-
-    def _collect(self, messages: Iterator[pb.FromApplication]) -> None:
-        for message in messages:
-            self._inbox.put(message)
-
-
-class FramesHost(Host):
-    def _listen(self) -> int:
         self._sockets = [socket.create_server(("127.0.0.1", 0))]
         self._pool.submit(self._write)
         return int(self._sockets[0].getsockname()[1])
@@ -85,14 +61,15 @@ class FramesHost(Host):
     def _write(self) -> None:
         connection, _ = self._sockets[0].accept()
         self._sockets.append(connection)
-        for message in self._attach(self._read(connection), None):
+        self._pool.submit(self._read, connection)
+        for message in iter(self._outbox.get, None):
             connection.sendall(message.ByteSize().to_bytes(4, "big") + message.SerializeToString())
         connection.shutdown(socket.SHUT_WR)
 
-    def _read(self, connection: socket.socket) -> Iterator[pb.FromApplication]:
+    def _read(self, connection: socket.socket) -> None:
         with connection.makefile("rb") as reader:
             while length := reader.read(4):
-                yield pb.FromApplication.FromString(reader.read(int.from_bytes(length, "big")))
+                self._inbox.put(pb.FromApplication.FromString(reader.read(int.from_bytes(length, "big"))))
 
 
 def start(run: int, command: int = 0) -> pb.Turn:

@@ -1,4 +1,4 @@
-"""The rule `deterministic`. It changes the interpreter, so the application has processes of its own."""
+"""Agreed clocks and random numbers, in two processes that must not differ."""
 
 import itertools
 import json
@@ -8,11 +8,10 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from hashlib import sha256
 from pathlib import Path
 
 import pytest
-from host import Host
+from host import RULES, Host
 
 from smrcloud._generated import application_pb2 as pb
 
@@ -20,9 +19,9 @@ RUNS = itertools.count()
 
 
 @contextmanager
-def replica(rules: str, *arguments: str) -> Iterator[Host]:
+def replica(*arguments: str) -> Iterator[Host]:
     host = Host()
-    variables = {"SMRCLOUD_HOST": host.address, "SMRCLOUD_RULES": rules, "TZ": "UTC", "PYTHONHASHSEED": "7"}
+    variables = {"SMRCLOUD_HOST": host.address, "SMRCLOUD_RULES": RULES, "TZ": "UTC", "PYTHONHASHSEED": "7"}
     program = Path(__file__).with_name("ordinary.py")
     with subprocess.Popen([sys.executable, program, *arguments], env=os.environ | variables):
         try:
@@ -34,7 +33,7 @@ def replica(rules: str, *arguments: str) -> Iterator[Host]:
 
 @pytest.fixture(scope="module")
 def pair() -> Iterator[list[Host]]:
-    with replica("deterministic") as one, replica("deterministic", "atomic") as other:
+    with replica() as one, replica("atomic") as other:
         yield [one, other]
 
 
@@ -126,7 +125,7 @@ def test_a_migration_gives_each_row_its_own_agreed_id(pair: list[Host]) -> None:
 def test_a_row_seed_makes_a_row_independent_of_its_batch(pair: list[Host], draw: str) -> None:
     value = json.dumps(f"{draw}, time.sleep(0.001), max(time.time() for _ in range(6000))").encode()
 
-    def convert(keys: str, *, seed: bytes, row_seed: bytes = b"") -> list[bytes]:
+    def convert(keys: str, *, seed: bytes, row_seed: bytes) -> list[bytes]:
         entries = [pb.Entry(key=key.encode(), value=value) for key in keys]
         start = pb.Start(seed=seed, batch=pb.Batch(migration=1, entries=entries, row_seed=row_seed))
         return [entry.value for entry in run(pair[0], start).converted.entries]
@@ -134,18 +133,10 @@ def test_a_row_seed_makes_a_row_independent_of_its_batch(pair: list[Host], draw:
     a, b = convert("ab", seed=b"1", row_seed=b"row")
     assert a != b
     assert convert("bca", seed=b"2", row_seed=b"row")[::2] == [b, a]
-    # Without a row seed, only the stream of the context continues from row to row.
-    first, second = convert("aa", seed=sha256(b"rowa").digest())
-    assert (first, second != a) == (a, draw == "ctx.new_id()")
-
-
-def test_a_release_without_the_rule_keeps_the_real_clock() -> None:
-    with replica("strict,keep-fields") as host:
-        assert float(evaluate(host, "time.time()")) > 10**9
 
 
 def test_an_application_does_not_start_if_a_source_escapes() -> None:
     script = "import os, random, smrcloud; random.random = lambda: os.urandom(9); smrcloud.Application('a')"
-    variables = os.environ | {"SMRCLOUD_RULES": "deterministic"}
+    variables = os.environ | {"SMRCLOUD_HOST": "unix:unused"}
     ended = subprocess.run([sys.executable, "-c", script], env=variables, capture_output=True, text=True)
-    assert (ended.returncode, "`deterministic = false`" in ended.stderr) == (1, True)
+    assert (ended.returncode, "cannot be agreed" in ended.stderr) == (1, True)

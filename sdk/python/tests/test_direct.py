@@ -13,7 +13,6 @@ from zoneinfo import ZoneInfo
 import pytest
 from pydantic import AfterValidator, BaseModel, Field, PlainSerializer, create_model
 
-from smrcloud._rules import Rules
 from smrcloud._stored import StoredType
 from smrcloud._types import JsonType
 
@@ -103,7 +102,7 @@ def test_both_paths_agree_on_values_of_any_type(item: Any) -> None:
         general.direct = None
         assert short.direct
         assert any(short.direct.write(value, short.read) for value in values)
-        one, other = (StoredType(it, Rules(is_strict=True)).codec().encode for it in (short, general))
+        one, other = (StoredType(it, keeps_fields=False).codec().encode for it in (short, general))
         for value in values:
             assert outcome(one, value) == outcome(other, value)
             assert outcome(short.write_result, value) == outcome(general.write_result, value)
@@ -127,7 +126,7 @@ def test_both_paths_read_a_row_alike_and_keep_its_unknown_fields(item: Any) -> N
     assert short.direct.reads_plainly
 
     def write_again(kind: JsonType, row: str) -> object:
-        codec = StoredType(kind, Rules(is_strict=True, keeps_fields=True)).codec()
+        codec = StoredType(kind, keeps_fields=True).codec()
         return Context().run(outcome, lambda data: codec.encode(codec.decode(data)), row.encode())
 
     for value in ("1", "-1", "1.0", '"1"', "0.10000000000000000001", "1e400", "null"):

@@ -1,4 +1,3 @@
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -50,14 +49,13 @@ def test_the_process_ends_cleanly_with_open_runs_and_unread_messages(
     assert spinner.stdout.read() == "cleaned up\n"
 
 
-def test_proxy_variables_are_ignored(host: Host, app: Application, monkeypatch: pytest.MonkeyPatch) -> None:
-    app.command("nothing")(lambda ctx: None)
-    with socket.socket() as proxy:
-        proxy.bind(("127.0.0.1", 0))
-        monkeypatch.setenv("grpc_proxy", f"http://127.0.0.1:{proxy.getsockname()[1]}")
-        monkeypatch.setenv("no_grpc_proxy", "")
-        host.serve(app)
-        assert host.step(start(1)).reply == b"ok"
+@pytest.mark.parametrize("rules", ["", "strict,keep-fields", "deterministic,keep-fields"])
+def test_a_host_without_all_rules_is_refused(
+    host: Host, app: Application, monkeypatch: pytest.MonkeyPatch, rules: str
+) -> None:
+    monkeypatch.setenv("SMRCLOUD_RULES", rules)
+    with pytest.raises(SystemExit, match="release the program with the current smrcloud"):
+        app.run()
 
 
 def test_without_a_host_it_explains_how_to_start(

@@ -32,7 +32,7 @@ def test_only_a_verb_whose_runs_are_mostly_quick_shares_the_thread() -> None:
 
 
 def obstacle_after(code: str, **variables: str) -> str:
-    ask = "print(smrcloud._sharing.find_obstacle(is_atomic=True, is_deterministic=True))"
+    ask = "print(smrcloud._sharing.find_obstacle(is_atomic=True))"
     script = f"import gc, sys, threading, smrcloud._sharing\n{code}\n{ask}"
     command = [sys.executable, "-W", "ignore", "-c", script]
     return subprocess.check_output(command, text=True, env=os.environ | variables).strip()
@@ -40,7 +40,7 @@ def obstacle_after(code: str, **variables: str) -> str:
 
 def test_neither_the_standard_library_nor_the_sdk_is_an_obstacle() -> None:
     modules = sorted(sys.stdlib_module_names - NOISY)
-    modules += ["multiprocessing.resource_tracker", "smrcloud._grpc", "smrcloud._stored", "smrcloud.client"]
+    modules += ["multiprocessing.resource_tracker", "smrcloud._stored", "smrcloud.client"]
     code = f"for name in {modules}:\n try: __import__(name)\n except ImportError: pass\n"
     assert obstacle_after(code + "import asyncio; asyncio.run(asyncio.sleep(0))") == "None"
 
@@ -62,7 +62,7 @@ def test_an_obstacle_is_named(code: str, reason: str) -> None:
 
 def test_the_program_can_ask_for_threads() -> None:
     assert obstacle_after("", SMRCLOUD_THREADS="1") == "SMRCLOUD_THREADS is 1"
-    assert find_obstacle(is_atomic=True, is_deterministic=False) == "the application is not deterministic"
+    assert find_obstacle(is_atomic=False) == "the application is not atomic"
 
 
 def test_the_log_says_once_why_a_program_keeps_its_threads(

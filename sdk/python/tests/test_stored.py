@@ -17,7 +17,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
-from host import Host, result, start
+from host import RULES, Host, result, start
 from pydantic import (
     AfterValidator,
     AnyUrl,
@@ -34,11 +34,8 @@ from pydantic import (
 from smrcloud import Application, Context, LossyWrite, Refusal, _unknown_fields
 from smrcloud._codec import Codec, checked, json_codec
 from smrcloud._generated import application_pb2 as pb
-from smrcloud._rules import Rules
 from smrcloud._types import JsonType
 from smrcloud._values import typed_codec
-
-ALL = Rules(is_strict=True, keeps_fields=True)
 
 
 class Box[T](BaseModel):
@@ -129,14 +126,14 @@ def assigned[T](value: T, **fields: object) -> T:
     return value
 
 
-def codec(annotation: object, rules: Rules = ALL) -> Codec[Any]:
+def codec(annotation: object) -> Codec[Any]:
     if annotation is None:
-        return checked(json_codec(exact_numbers=False), "table `t`", rules)
-    return typed_codec(annotation, "table `t`", rules)
+        return checked(json_codec(exact_numbers=False), "table `t`")
+    return typed_codec(annotation, "table `t`")
 
 
-def rewritten(annotation: object, stored: str, change: Callable[[Any], object], rules: Rules = ALL) -> str:
-    table = codec(annotation, rules)
+def rewritten(annotation: object, stored: str, change: Callable[[Any], object]) -> str:
+    table = codec(annotation)
     written = Variables().run(lambda: table.encode(change(table.decode(stored.encode()))))
     return json.dumps(json.loads(written), sort_keys=True, separators=(",", ":"))
 
@@ -167,17 +164,11 @@ def rewritten(annotation: object, stored: str, change: Callable[[Any], object], 
         (Row, frozendict(bed=1, bad=2), "bad"),
     ],
 )
-def test_a_lossy_write_is_refused_or_warned_of_once(
-    annotation: object, value: object, path: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_lossy_write_is_refused(annotation: object, value: object, path: str) -> None:
     subject = f"table `t`, field `{path}`: "
-    with pytest.raises(LossyWrite, match=re.escape(subject)):
+    with pytest.raises(LossyWrite, match=re.escape(subject)) as refusal:
         codec(annotation).encode(value)
-    lenient = codec(annotation, Rules())
-    assert lenient.encode(value) == lenient.encode(value)
-    [warning] = capsys.readouterr().err.splitlines()
-    assert subject in warning
-    assert "4711" not in warning
+    assert "4711" not in str(refusal.value)
 
 
 @pytest.mark.parametrize(
@@ -198,7 +189,7 @@ def test_a_lossy_write_is_refused_or_warned_of_once(
 )
 @pytest.mark.filterwarnings("error")
 def test_an_exclusion_or_another_spelling_is_no_loss(annotation: object, value: object) -> None:
-    assert codec(annotation).encode(value) == codec(annotation, Rules()).encode(value)
+    assert codec(annotation).encode(value)
 
 
 @pytest.mark.parametrize("annotation", [frozendict[str, Decimal], dict[str, Decimal], Mapping[str, Decimal]])
@@ -231,7 +222,6 @@ def test_a_field_without_a_form_in_json_is_named(annotation: object, value: obje
 def test_unknown_fields_travel_with_a_value_and_its_copies(annotation: Any, change: Any) -> None:
     stored = '{"bed":1,"new":[3]}'
     assert rewritten(annotation, stored, change) == '{"bed":2,"new":[3]}'
-    assert rewritten(annotation, stored, change, Rules()) == '{"bed":2}'
     assert rewritten(annotation, stored, lambda _: annotation(bed=1)) == '{"bed":1}'
 
 
@@ -295,7 +285,7 @@ def test_a_former_name_does_not_undo_a_write() -> None:
 
 @pytest.mark.parametrize("kind", [Patient, Slotted, Row])
 def test_only_the_row_gets_unknown_fields(host: Host, monkeypatch: pytest.MonkeyPatch, kind: Any) -> None:
-    monkeypatch.setenv("SMRCLOUD_RULES", "keep-fields,later-rule")
+    monkeypatch.setenv("SMRCLOUD_RULES", f"{RULES},later-rule")
     app = Application("test", atomic=True)
     table, stream = app.table("t", kind), app.stream("s", kind)
 
@@ -320,8 +310,7 @@ def test_only_the_row_gets_unknown_fields(host: Host, monkeypatch: pytest.Monkey
         assert [entry.value for entry in step.converted.entries] == [known] * count
 
 
-def test_a_timer_gets_the_argument_that_it_was_given(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("SMRCLOUD_RULES", "strict")
+def test_a_timer_gets_the_argument_that_it_was_given(host: Host) -> None:
     app = Application("test")
 
     @app.command
@@ -349,16 +338,12 @@ def test_a_timer_gets_the_argument_that_it_was_given(host: Host, monkeypatch: py
         (dict[datetime, int], {"20270203": 1}, ""),
     ],
 )
-def test_digits_are_no_date(
-    annotation: object, given: object, path: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_digits_are_no_date(annotation: object, given: object, path: str) -> None:
     kind, text = JsonType(annotation, "test"), json.dumps(given)
     with pytest.raises(Refusal, match=re.escape(f"argument `at{path}`: digits")):
-        kind.read_argument("at", given, ALL)
+        kind.read_argument("at", given)
     with pytest.raises(ValueError, match="digits"):
         codec(annotation).decode(text.encode())
-    assert kind.read_argument("at", given, Rules()) == kind.read(text)
-    assert "digits" in capsys.readouterr().err
 
 
 def test_a_type_that_writes_digits_reads_them() -> None:
@@ -369,5 +354,5 @@ def test_a_type_that_writes_digits_reads_them() -> None:
 def test_digits_beside_a_date_or_for_a_validator_are_read() -> None:
     compact = BeforeValidator(lambda text: f"{text[:4]}-{text[4:6]}-{text[6:]}")
     kind = JsonType(tuple[str, date, Annotated[date, compact]], "test")
-    read = kind.read_argument("at", ["12345", "1970-01-01", "20270203"], ALL)
+    read = kind.read_argument("at", ["12345", "1970-01-01", "20270203"])
     assert read == ("12345", date(1970, 1, 1), date(2027, 2, 3))

@@ -73,7 +73,7 @@ def test_a_test_sees_each_committed_event_once() -> None:
         assert stub.events("events") == []
 
 
-def test_a_test_chooses_the_rules_and_sees_parked_timers() -> None:
+def test_a_test_sees_parked_timers_and_differences() -> None:
     program = Path(__file__).with_name("ordinary.py")
     with Service(sys.executable, program, "atomic") as service:
         assert service.call("evaluate", "Order(), set('abcdefgh')")
@@ -81,8 +81,8 @@ def test_a_test_chooses_the_rules_and_sees_parked_timers() -> None:
         service.pass_time(timedelta(seconds=1))
         [parked] = service.parked()
         assert (parked.name, "ZeroDivisionError" in parked.reason, service.parked()) == ("t", True, [])
-    with Service(sys.executable, program, deterministic=False) as service, pytest.raises(Differences):
-        service.call("evaluate", "uuid4()")
+    with Service(sys.executable, program) as service, pytest.raises(Differences):
+        service.call("evaluate", "__import__('os').urandom(16).hex()")
 
 
 def test_an_application_that_does_not_start_is_reported() -> None:

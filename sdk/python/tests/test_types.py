@@ -17,7 +17,6 @@ from pydantic import BaseModel, Field
 
 from smrcloud import Application, Context
 from smrcloud._generated import application_pb2 as pb
-from smrcloud._rules import Rules
 from smrcloud._types import JsonType
 from smrcloud._values import typed_codec, words_of
 
@@ -74,7 +73,7 @@ def typed(run: int, arguments: str) -> pb.Turn:
 def test_a_value_has_one_form_as_result_and_in_a_container(annotation: Any, text: str, value: object) -> None:
     kind = JsonType(annotation, "test")
     assert kind.write_result(value) == text
-    codec = typed_codec(annotation, "test", Rules(is_strict=True, keeps_fields=True))
+    codec = typed_codec(annotation, "test")
     assert codec.encode(value) == text.encode()
     assert codec.decode(text.encode()) == value
 
@@ -82,13 +81,13 @@ def test_a_value_has_one_form_as_result_and_in_a_container(annotation: Any, text
 @pytest.mark.parametrize("annotation", [list[float], list[Any], tuple[Any, Decimal]])
 def test_a_stored_number_is_not_rounded(annotation: Any) -> None:
     with pytest.raises(ValueError, match="more digits than a float"):
-        typed_codec(annotation, "test", Rules()).decode(b"[1.000000000000000001,1]")
+        typed_codec(annotation, "test").decode(b"[1.000000000000000001,1]")
 
 
 @pytest.mark.parametrize(("annotation", "value"), [(Seat, Seat(1)), (int, "x"), (list[Any], [float("nan")])])
 def test_a_value_that_could_not_be_read_is_not_stored(annotation: Any, value: object) -> None:
     with pytest.raises(ValueError, match=r"validation error|Out of range"):
-        typed_codec(annotation, "test", Rules()).encode(value)
+        typed_codec(annotation, "test").encode(value)
 
 
 def test_the_signature_gives_usage_schemas_and_description(host: Host, app: Application) -> None:
@@ -107,7 +106,7 @@ def test_the_signature_gives_usage_schemas_and_description(host: Host, app: Appl
 
     host.serve(app)
     (declared,) = host.declaration.commands
-    assert (host.declaration.version, declared.usage) == (3, "book ORDER COLOR [COUNT] [NOTE]")
+    assert declared.usage == "book ORDER COLOR [COUNT] [NOTE]"
     assert declared.description == "Books seats.\n\nTwice by default."
     assert json.loads(declared.parameters[2].schema) == {"type": "integer", "default": 2}
     assert json.loads(declared.result_schema)["items"] == {"$ref": "#/components/schemas/Seat"}
@@ -165,7 +164,7 @@ def test_handlers_of_text_are_declared_as_before(
         return ctx
 
     host.serve(app)
-    assert (host.declaration.version, host.declaration.reads_samples) == (1, False)
+    assert not host.declaration.reads_samples
     assert not any(each.parameters or each.result_schema for each in host.declaration.commands)
     assert host.declaration.commands[1].usage == "b"
     assert "parameter `path`: the annotation 'Hidden' cannot be evaluated" in capsys.readouterr().err

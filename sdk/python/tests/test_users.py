@@ -25,16 +25,13 @@ def test_a_wrong_allow_is_refused_with_its_place(app: Application, allow: Any) -
         app.stream("sales", allow=allow)
 
 
-@pytest.mark.parametrize(
-    ("command", "stream", "version"), [(None, None, 3), ("users", None, 4), (None, ["a"], 4)]
-)
-def test_only_a_program_with_allow_announces_version_4(
-    app: Application, host: Host, command: Allow | None, stream: Allow | None, version: int
+@pytest.mark.parametrize(("command", "stream"), [(None, None), ("users", None), (None, ["a"])])
+def test_only_a_stream_with_allow_declares_the_schema_of_its_events(
+    app: Application, host: Host, command: Allow | None, stream: Allow | None
 ) -> None:
     app.command("sell", allow=command)(lambda ctx: None)
     app.stream("sales", Sale, allow=stream)
     host.serve(app)
-    assert host.declaration.version == version
     fields = [json.loads(schema)["required"] for schema in host.declaration.schemas.values()]
     assert fields == ([["seat"]] if stream else [])
 

@@ -6,7 +6,6 @@ import { createHmac } from "node:crypto";
 import type { Start } from "./generated/smrcloud/v1/application.js";
 import { hooks, type Sources } from "./hooks.js";
 import { Random } from "./random.js";
-import { RULES } from "./rules.js";
 
 /** After this many readings the clock begins to advance, so that a loop that waits for it ends. */
 const STILL_READINGS = 10_000;
@@ -26,20 +25,18 @@ export function local<Value>(work: () => Value): Value {
 
 /** @internal Calls `work` with new sources. Each `key` has its own random numbers. */
 export function agreed<Value>(origin: Origin, work: () => Value): Value {
-  if (!RULES.isDeterministic) return work();
   // A process may have several copies of the SDK. The hooks belong to the one that runs the application.
   if (hooks.local !== OWN_HOOKS.local) Object.assign(hooks, OWN_HOOKS);
   return current.run(new Agreed(origin), work);
 }
 
-/** @internal The run whose handler has started the current work, if the release is deterministic. */
+/** @internal The run whose handler has started the current work. */
 export function currentRun(): Origin["run"] {
   return current.getStore()?.origin.run;
 }
 
 /** @internal Libraries wrap the console to add times and ids. Those must not use up the values of a run. */
 export function keepConsoleLocal(): void {
-  if (!RULES.isDeterministic) return;
   for (const name of ["debug", "dir", "error", "info", "log", "table", "trace", "warn"] as const) {
     const write: (...values: unknown[]) => void = (console[name] as Console["log"]).bind(console);
     console[name] = (...values: unknown[]) => local(() => write(...values));

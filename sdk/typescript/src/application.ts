@@ -18,7 +18,6 @@ import type { JsonOptions } from "./json.js";
 import { liveFor } from "./lifetime.js";
 import { type Conversion, conversionJob, type JsonConversion } from "./migration.js";
 import { describeRow } from "./row-schema.js";
-import { IS_LEGACY_RELEASE, RULES } from "./rules.js";
 import { isDescribed, type Schema } from "./schema.js";
 import { attach } from "./stream.js";
 import { Table } from "./table.js";
@@ -28,6 +27,13 @@ import { type Owner, Values } from "./values.js";
 
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
 To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
+
+const PROTOCOL_VERSION = 5;
+
+/** A host without one of them may replay a log whose commands gave other results. */
+const RULES = ["deterministic", "strict", "keep-fields"];
+const WITHOUT_RULES = `this SDK needs a release that is deterministic and strict, and this one is not: release the \
+program with the current smrcloud, or install the SDK with which it was released`;
 
 /** The containers and commands of a service. Declare the same ones at each start, then call `run`. */
 export class Application {
@@ -143,8 +149,8 @@ export class Application {
   convert<Old, New>(migration: string, container: string, conversion: JsonConversion<Old, New>): void {
     const owner = { kind: "migration", name: migration } as const;
     // A reverse first runs at a rollback, when it is too late to correct it. So it only warns.
-    const from = new Values(owner, { ...conversion, schema: conversion.from }, { ...RULES, isStrict: false });
-    const to = new Values(owner, { ...conversion, schema: conversion.to }, RULES);
+    const from = new Values(owner, { ...conversion, schema: conversion.from }, "warned");
+    const to = new Values(owner, { ...conversion, schema: conversion.to });
     this.#convert(migration, { container, json: true }, conversion, { from, to });
   }
 
@@ -165,8 +171,13 @@ export class Application {
       console.error(WITHOUT_HOST);
       process.exit(2);
     }
+    const named = process.env.SMRCLOUD_RULES?.split(",") ?? [];
+    if (!RULES.every((rule) => named.includes(rule))) {
+      console.error(WITHOUT_RULES);
+      process.exit(1);
+    }
     const declaration = {
-      version: this.#lowestVersion(),
+      version: PROTOCOL_VERSION,
       token,
       name: this.#name,
       commands: this.#commands,
@@ -180,28 +191,15 @@ export class Application {
       schemas: Object.fromEntries(this.#components.schemas),
       migrations: this.#migrations,
       readsSamples: this.#readsSamples,
-      keepsFields: RULES.keepsFields,
+      keepsFields: true,
     };
     keepConsoleLocal();
-    if (RULES.keepsFields) keepUnknownInClones();
+    keepUnknownInClones();
     await liveFor((stop) => attach(address, declaration, this.#handlers, stop));
   }
 
   get #isAtomic(): boolean {
-    return this.#atomic ?? (!this.#handlers.memory && !IS_LEGACY_RELEASE);
-  }
-
-  /** A host that would ignore a part of the declaration refuses this version. */
-  #lowestVersion(): number {
-    if (this.#containers.some(({ indexes, stream }) => indexes.length > 0 || stream?.ageMsMax !== undefined))
-      return 5;
-    if (this.#commands.some(({ allow }) => allow) || this.#containers.some(({ stream }) => stream?.allow))
-      return 4;
-    const isTyped = (each: Command) =>
-      each.parameters.length > 0 || each.resultSchema !== "" || each.isPrivate;
-    const hasStreams = this.#containers.some(({ kind }) => kind === Kind.STREAM);
-    if (this.#commands.some(isTyped) || hasStreams || this.#migrations.length > 0) return 3;
-    return this.#isAtomic ? 2 : 1;
+    return this.#atomic ?? !this.#handlers.memory;
   }
 
   #expose(stream: string, options: StreamOptions<unknown>) {
@@ -222,7 +220,7 @@ export class Application {
     options: ContainerOptions<Value>,
   ) {
     const index = this.#declare({ ...container, json: true });
-    const codec = new Values({ kind, name: container.name }, options, RULES);
+    const codec = new Values({ kind, name: container.name }, options);
     this.#handlers.codecs.set(index, codec);
     this.#readsSamples ||= options.schema !== undefined;
     return { index, codec };

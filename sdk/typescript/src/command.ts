@@ -9,7 +9,6 @@ import { type AnyHandler, bindArguments, type CommandJob, endWith } from "./hand
 import { jsonSchemaOf } from "./json-schema.js";
 import { readValue, writeResult } from "./json.js";
 import { parseExactly } from "./number.js";
-import { RULES } from "./rules.js";
 import {
   check,
   checkParsed,
@@ -84,7 +83,7 @@ export function commandJob(
       : (ctx, start) => withWords(ctx, start.arguments),
     end(value) {
       if (output) return { result: writeResult(checkResult(output, value)) };
-      // As a reply, this text would be a refusal. It is one for handlers without types, as in version 0.2.0.
+      // As a reply, this text would be a refusal. It is one for handlers without types.
       const isQuoted = input && typeof value === "string" && value.startsWith("error: ");
       return isQuoted ? { result: writeResult(value) } : endWith(value);
     },
@@ -99,8 +98,7 @@ function checkResult(output: DescribedSchema, value: unknown): unknown {
   const fail = mismatchOf("the result");
   try {
     return check(output, value, fail);
-  } catch (error) {
-    if (!RULES.keepsFields) throw error;
+  } catch {
     // `z.record` looks at the symbols that hold unknown fields.
     return check(output, plainCopy(value), fail);
   }

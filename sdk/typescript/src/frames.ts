@@ -2,13 +2,20 @@
 
 import { createConnection, type Socket } from "node:net";
 
-import type { Connection, Receive } from "./connection.js";
 import { FromHost } from "./generated/smrcloud/v1/application.js";
 
 const LENGTH_BYTES = 4;
 const READ_BYTES = 2 ** 16;
 
-export function connect(address: string, receive: Receive): Connection {
+export interface Connection {
+  /** Takes an encoded `FromApplication`. */
+  write(message: Buffer): void;
+  cancel(): void;
+  /** Gives the reason if the host was never reached. */
+  readonly ended: Promise<string | undefined>;
+}
+
+export function connect(address: string, receive: (message: FromHost) => void): Connection {
   let wasAccepted = false;
   let reason: string | undefined;
 

@@ -4,7 +4,6 @@ import type { Context } from "./context.js";
 import { encodeReply } from "./encoding.js";
 import type { Start, Step } from "./generated/smrcloud/v1/application.js";
 import { writeResult } from "./json.js";
-import { IS_LEGACY_RELEASE } from "./rules.js";
 import type { Values } from "./values.js";
 
 /** Text or bytes. Nothing stands for `ok`. */
@@ -70,7 +69,7 @@ export interface Handlers {
 /** For a handler without an `output` schema. */
 export function endWith(value: unknown): End {
   const isReply = value === undefined || typeof value === "string" || value instanceof Uint8Array;
-  return isReply || IS_LEGACY_RELEASE ? { reply: encodeReply(value) } : { result: writeResult(value) };
+  return isReply ? { reply: encodeReply(value) } : { result: writeResult(value) };
 }
 
 /** Repeated words stay one array, since a command may have more words than a call may have arguments. */

@@ -2,7 +2,7 @@
 //
 // The launcher preloads this text as a data URL, before a library can capture the originals. So it is plain
 // JavaScript, and imports only from Node. Launcher and SDK may be of different releases: `Hooks` must not change,
-// and `Sources` may only gain optional members. A release with the SDK 0.4.0 may run on Node 20.
+// and `Sources` may only gain optional members. A release with an older SDK may run on Node 20.
 
 import crypto from "node:crypto";
 import Module from "node:module";
@@ -15,7 +15,7 @@ import promises from "node:timers/promises";
  * @property {() => number} now
  * @property {() => number} random
  * @property {() => string} uuid
- * @property {() => string} [uuidV7] The SDK 0.4.0 lacks it.
+ * @property {() => string} [uuidV7] An older SDK lacks it.
  * @property {(ms: unknown) => () => void} sleep Begins a sleep. The result is called whenever `ms` have passed.
  *
  * @typedef {object} Hooks The SDK replaces both functions.
@@ -38,7 +38,7 @@ install(KEY, () => {
   hook(Module.prototype, "load", (_, real, args) => hooks.local(() => real(...args)));
 });
 
-// The launcher 0.4.0 preloads only the hooks above. The copy of this file in the SDK then adds these.
+// An older launcher preloads only the hooks above. The copy of this file in the SDK then adds these.
 install(Symbol.for("smrcloud.hooks.node26"), () => {
   if ("Temporal" in globalThis) hookTemporal();
   // Values from `uuid` would shift the ids that `randomUUID` gives in the replay of a log.

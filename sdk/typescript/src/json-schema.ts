@@ -5,7 +5,6 @@ import { isDeepStrictEqual } from "node:util";
 import { agreed } from "./agreed.js";
 import { fieldOf, hasFields } from "./fields.js";
 import type { JsonOptions } from "./json.js";
-import { IS_LEGACY_RELEASE, RULES } from "./rules.js";
 import type { DescribedSchema, Direction, JsonSchema } from "./schema.js";
 
 const DATE = { type: "string", format: "date-time" };
@@ -27,7 +26,6 @@ export function jsonSchemaOf(
   }
   const describe = () =>
     jsonSchema[direction]({ target: "draft-2020-12", libraryOptions: optionsFor(vendor, options) });
-  if (!RULES.isDeterministic) return describe();
   // A library calls the function that gives a default. The declaration must be the same at each start.
   const [one, other] = PROBES.map((start) => agreed({ start }, describe));
   return withoutChangingDefaults(one, other) as JsonSchema;
@@ -37,7 +35,6 @@ export function jsonSchemaOf(
 function optionsFor(vendor: string | undefined, { exactNumbers }: JsonOptions) {
   // Zod refuses to describe an instance of a class or a bigint, even if `meta` gives its type.
   const exact = exactNumbers && vendor === "zod" ? { unrepresentable: "any" } : undefined;
-  if (IS_LEGACY_RELEASE) return exact;
   switch (vendor) {
     case "zod":
       return {

@@ -3,7 +3,6 @@
 import { checkText, type Codec, decodeText, typeName } from "./encoding.js";
 import { type Fields, hasFields, isSimpleJson, pathText } from "./fields.js";
 import { ExactNumber, fitsNumber, parseExactly } from "./number.js";
-import { IS_LEGACY_RELEASE } from "./rules.js";
 
 export interface JsonOptions {
   /** Values may contain `ExactNumber` and `bigint`, and each number is read as an `ExactNumber`. */
@@ -49,15 +48,7 @@ const ADVICE = "declare the table or cell with { exactNumbers: true }";
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** A `number` holds each shorter number that has no exponent. */
 const LONG_NUMBER = /[\d.]{16}|\d[eE]/;
-const JSON_TYPES = new Set([
-  "Null",
-  "Boolean",
-  "Number",
-  "String",
-  "Array",
-  "Object",
-  ...(IS_LEGACY_RELEASE ? [] : ["Date"]),
-]);
+const JSON_TYPES = new Set(["Null", "Boolean", "Number", "String", "Array", "Object", "Date"]);
 
 function stringify(root: unknown, arrange: Arrange): string {
   return stringifyWith(root, (parent, key, converted) => {
@@ -79,8 +70,6 @@ function stringifyWith(root: unknown, replace: (parent: Fields, key: string, con
       return value;
     } catch (cause) {
       if (open.length === 0 || !(cause instanceof TypeError)) throw cause;
-      // A handler may have replied with the message.
-      if (IS_LEGACY_RELEASE) throw cause;
       const field = pathText([...open.slice(1).map((each) => each.step), step]).toWellFormed();
       throw new TypeError(`field \`${field}\`: ${cause.message}`, { cause });
     }

@@ -38,12 +38,12 @@ export function conversionJob<Old, New>(
   return {
     async perform(ctx, start) {
       const entries: wire.Entry[] = [];
-      const rowSeed = start.batch?.rowSeed;
+      const rowSeed = start.batch?.rowSeed ?? new Uint8Array();
       try {
         for (const entry of start.batch?.entries ?? []) {
-          const row = rowSeed?.length ? new RowStart(start.nowMs, rowSeed, entry) : undefined;
-          if (row) ctx.reseed(row);
-          const origin = { start: row ?? start, run: ctx.run, key: entry.key };
+          const row = new RowStart(start.nowMs, rowSeed, entry);
+          ctx.reseed(row);
+          const origin = { start: row, run: ctx.run, key: entry.key };
           entries.push(await agreed(origin, () => convertEntry(ctx, entry)));
         }
       } catch (cause) {

@@ -51,7 +51,8 @@ export function fitsNumber(text: string): boolean {
   if (!Number.isFinite(value)) return false;
   const [stored, shortest] = [significantDigits(text), significantDigits(String(value))];
   if (stored === shortest) return true;
-  // A float can lie halfway between two shortest forms. Node writes the even one; 0.2.0 stored the larger.
+  // A float can lie halfway between two shortest forms. Node writes the even one, and a stored
+  // row may have the larger.
   return value !== 0 && stored === significantDigits(value.toPrecision(shortest.length));
 }
 

@@ -5,7 +5,7 @@
 //
 // A step leaves once all ready promise callbacks have run. So the requests of a Promise.all share it, in an
 // order that is the same on every replica. A handler that returns before a Result, or continues while its run
-// is asking, fails its command, even if it catches the error. A legacy release allows one request at a time.
+// is asking, fails its command, even if it catches the error.
 
 import { inspect } from "node:util";
 
@@ -14,7 +14,6 @@ import { Aborted, LossyWrite, MisuseError, Refusal } from "./errors.js";
 import type { Operation, Result, Step } from "./generated/smrcloud/v1/application.js";
 import type { End } from "./handler.js";
 import type { Outbox } from "./outbox.js";
-import { IS_LEGACY_RELEASE } from "./rules.js";
 
 export class Run {
   /** The values of the locked keys, by container and key. */
@@ -73,8 +72,7 @@ export class Run {
     if (next) this.#operations.push(next);
     return new Promise((resolve, reject) => {
       this.#requests.push({ index, resolve, reject });
-      if (IS_LEGACY_RELEASE) this.#ask();
-      else if (this.#requests.length === 1) this.#outbox.sendLater(() => this.#ask());
+      if (this.#requests.length === 1) this.#outbox.sendLater(() => this.#ask());
     });
   }
 
@@ -206,8 +204,6 @@ function noteOverlap(asking: Asking): MisuseError {
 }
 
 function overlap(): MisuseError {
-  const advice = IS_LEGACY_RELEASE
-    ? "await each request before the next call, write `return await` under a lock, and use lockEach in place of Promise.all"
-    : "await each request, and await no timer or other I/O beside one";
+  const advice = "await each request, and await no timer or other I/O beside one";
   return new MisuseError(`the command continued before its last request was answered: ${advice}`);
 }

@@ -6,7 +6,6 @@ import { types } from "node:util";
 import { expectsDate, type Issue, pathOf, reviveDates } from "./dates.js";
 import { MisuseError } from "./errors.js";
 import { pathText, plainCopy } from "./fields.js";
-import { IS_LEGACY_RELEASE } from "./rules.js";
 
 /** Checks an `Input`, and makes an `Output` of it. */
 export interface Schema<Input = unknown, Output = Input> {
@@ -44,7 +43,6 @@ export function check<Output>(schema: Schema<unknown, Output>, value: unknown, f
 
 /** As `check`, for parsed JSON. It replaces texts in `value` where the schema expects dates. */
 export function checkParsed<Output>(schema: Schema<unknown, Output>, value: unknown, fail: Fail): Output {
-  if (IS_LEGACY_RELEASE) return check(schema, value, fail);
   const holder = { value };
   // A schema may change its input, and the next attempt would change it again.
   const attempt = () => validate(schema, plainCopy(holder.value));

@@ -1,7 +1,6 @@
 import { Dispatcher } from "./dispatcher.js";
-import * as frames from "./frames.js";
+import { connect } from "./frames.js";
 import type { Declaration } from "./generated/smrcloud/v1/application.js";
-import * as grpc from "./grpc.js";
 import type { Handlers } from "./handler.js";
 import { Outbox } from "./outbox.js";
 
@@ -12,10 +11,9 @@ export async function attach(
   handlers: Handlers,
   stop: AbortSignal,
 ): Promise<void> {
-  const transport = process.env.SMRCLOUD_FRAMES === "1" ? frames : grpc;
   const outbox = new Outbox((message) => connection.write(message));
   const dispatcher = new Dispatcher(handlers, outbox);
-  const connection = transport.connect(address, (message) => dispatcher.receive(message));
+  const connection = connect(address, (message) => dispatcher.receive(message));
 
   outbox.send({ declaration, steps: [] });
   stop.addEventListener("abort", () => connection.cancel());

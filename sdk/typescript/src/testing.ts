@@ -28,11 +28,8 @@ export class Service implements AsyncDisposable {
   #log = "";
 
   /** @param command The command line of the application, such as `["node", "clinic.ts"]`. */
-  constructor(command: readonly string[], options: ServiceOptions = {}) {
-    const rules = (["deterministic", "strict"] as const).flatMap((rule) =>
-      options[rule] === undefined ? [] : [`--${rule}=${String(options[rule])}`],
-    );
-    this.#process = spawn(process.env.SMRCLOUD ?? "smrcloud", ["try", "--json", ...rules, "--", ...command]);
+  constructor(command: readonly string[]) {
+    this.#process = spawn(process.env.SMRCLOUD ?? "smrcloud", ["try", "--json", "--", ...command]);
     this.#lines = createInterface(this.#process.stdout)[Symbol.asyncIterator]();
     this.#closed = new Promise((resolve) => this.#process.once("close", resolve));
     this.#process.on("error", (error) =>
@@ -171,8 +168,8 @@ export class Service implements AsyncDisposable {
     }
     const report = JSON.parse(line.value) as Report;
     this.#woken.push(...report.woken.map(({ reply, fault }) => ({ reply, fault })));
-    this.#parked.push(...(report.parked ?? []));
-    for (const event of report.events ?? []) this.#events.push(event);
+    this.#parked.push(...report.parked);
+    for (const event of report.events) this.#events.push(event);
     if (report.differences.length > 0) throw new DifferenceError(report.differences);
     if (this.#interleaves || report.beside.length > 0) {
       for (const doubt of report.undecided) this.#note(`${doubt}\n`);
@@ -190,12 +187,6 @@ export class Service implements AsyncDisposable {
 function oneWord(text: string): string {
   if (/^\S+$/.test(checkText(text))) return text;
   throw new TypeError(`a verb or an argument of a release must be one word, not "${text}"`);
-}
-
-/** The keys of `[application]`. By default they follow the project's description, and are true without one. */
-export interface ServiceOptions {
-  deterministic?: boolean;
-  strict?: boolean;
 }
 
 /** A command that waits has neither a reply nor a fault. */
@@ -241,10 +232,8 @@ interface Appended {
 
 interface Report extends Outcome {
   woken: Outcome[];
-  /** Absent before SMRCloud 0.4.0. */
-  parked?: Parked[];
-  /** Absent before SMRCloud 0.4.0. */
-  events?: Appended[];
+  parked: Parked[];
+  events: Appended[];
   /** After `!user` and `!anonymous`. */
   caller?: string;
   beside: Outcome[];

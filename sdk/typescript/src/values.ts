@@ -3,7 +3,6 @@ import type { Codec } from "./encoding.js";
 import { LossyWrite } from "./errors.js";
 import { hasFields, isSimpleJson, pathText } from "./fields.js";
 import { type JsonCodec, jsonCodec, type JsonOptions } from "./json.js";
-import type { Rules } from "./rules.js";
 import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 import { attachUnknown, unknownOf } from "./unknown-fields.js";
 
@@ -14,18 +13,18 @@ const MAX_WARNINGS = 100;
 export class Values<Value> implements Codec<Value> {
   readonly #owner: Owner;
   readonly #schema: Schema<unknown, Value> | undefined;
-  readonly #rules: Rules;
+  readonly #losses: Losses;
   readonly #json: JsonCodec<unknown>;
   readonly #warned = new Set<string>();
 
   constructor(
     owner: Owner,
     options: JsonOptions & { schema?: Schema<unknown, Value> | undefined },
-    rules: Rules,
+    losses: Losses = "refused",
   ) {
     this.#owner = owner;
     this.#schema = options.schema;
-    this.#rules = rules;
+    this.#losses = losses;
     this.#json = jsonCodec(options);
   }
 
@@ -41,7 +40,7 @@ export class Values<Value> implements Codec<Value> {
     // Clients read events, and must not get fields that the program does not know.
     const isCarrying = unknown.size > 0 && this.#owner.kind !== "stream";
     const { bytes, read, found } = isCarrying ? this.#withUnknown(value, known, unknown) : known;
-    if (!this.#rules.isStrict || found.every(({ given }) => given !== undefined)) return bytes;
+    if (this.#losses === "warned" || found.every(({ given }) => given !== undefined)) return bytes;
     // Unless it is stored, a default from the clock or a random id is another one at each read.
     const completed = this.#tryWrite(read, () => true);
     return completed?.found.length === 0 ? completed.bytes : bytes;
@@ -62,7 +61,7 @@ export class Values<Value> implements Codec<Value> {
     const stored = this.#json.decode(bytes);
     if (!this.#schema) return stored as Value;
     const value = checkParsed(this.#schema, stored, mismatchOf(what));
-    return this.#rules.keepsFields ? (attachUnknown(value, stored) as Value) : value;
+    return attachUnknown(value, stored) as Value;
   }
 
   #write(value: Value, keeps: Keeps): Written<Value> {
@@ -121,8 +120,7 @@ export class Values<Value> implements Codec<Value> {
     if (losesDate && !this.#schema && (kind === "stream" || kind === "migration")) return;
     const field = pathText(path);
     const text = `${field ? `field \`${field}\`` : "the value"} ${explain(difference)}`;
-    // No release has ever accepted such a date.
-    if (this.#rules.isStrict || losesDate) throw new LossyWrite(`${kind} ${name}: ${text}`, field);
+    if (this.#losses === "refused" || losesDate) throw new LossyWrite(`${kind} ${name}: ${text}`, field);
     this.#warn(field.replace(/\[\d+\]/g, "[]"), text);
   }
 
@@ -132,6 +130,9 @@ export class Values<Value> implements Codec<Value> {
     console.warn(`warning: ${this.#owner.kind} ${this.#owner.name}: ${text}`);
   }
 }
+
+/** What happens to a write that would be read as another value. */
+export type Losses = "refused" | "warned";
 
 export interface Owner {
   kind: "table" | "cell" | "stream" | "migration";

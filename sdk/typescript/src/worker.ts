@@ -192,7 +192,7 @@ export class SetAside extends Error {
 interface Lease {
   epoch: number;
   cursor: string;
-  /** Before release 0.4.0, each worker counts alone. */
+  /** Without it, each worker counts alone. */
   counts_attempts?: boolean;
 }
 

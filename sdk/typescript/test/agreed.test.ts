@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 
@@ -10,7 +9,6 @@ import { REAL_SOURCES } from "./real-sources.js";
 const HOOKS = readFileSync("src/hooks.js", "utf8");
 const preload = (text: string) => `--import=data:text/javascript;base64,${Buffer.from(text).toBase64()}`;
 const host = await startHost(ORDINARY, {
-  SMRCLOUD_RULES: "deterministic,keep-fields",
   NODE_OPTIONS: preload(HOOKS),
   TZ: "Asia/Tokyo",
   CONVERTS_ROWS: "1",
@@ -88,7 +86,7 @@ for (const source of Object.keys(REAL_SOURCES)) {
   });
 }
 
-/** Evaluates the expression with sources that have only the members of the SDK 0.4.0. */
+/** Evaluates the expression with sources that have only the members of an older SDK. */
 function withOldSources(options: string[], expression: string): string {
   const script = `
     globalThis[Symbol.for("smrcloud.hooks")].sources = () => ({ now: () => 5, random: () => 0.5, uuid: () => "id" });
@@ -97,7 +95,7 @@ function withOldSources(options: string[], expression: string): string {
   return execFileSync(process.execPath, [...options, "--print", script], { env, encoding: "utf8" }).trim();
 }
 
-test("the SDK 0.4.0 gets an agreed Temporal.Now, and real ids of version 7", () => {
+test("an older SDK gets an agreed Temporal.Now, and real ids of version 7", () => {
   const expression = "[Temporal.Now.instant().epochMilliseconds, crypto.randomUUIDv7().length]";
   assert.equal(withOldSources([preload(HOOKS)], expression), "5,36");
 });
@@ -110,7 +108,7 @@ test("the hooks work in a Node that lacks Temporal and randomUUIDv7", () => {
   assert.equal(withOldSources(options, expression), "5,0.5,id,undefined,undefined");
 });
 
-test("the SDK adds the hooks that the launcher 0.4.0 lacks", () => {
+test("the SDK adds the hooks that an older launcher lacks", () => {
   const launcher = preload(`globalThis[Symbol.for("smrcloud.hooks")] = { sources: () => undefined }`);
   assert.equal(withOldSources([launcher, preload(HOOKS)], "Temporal.Now.instant().epochMilliseconds"), "5");
 });
@@ -137,7 +135,7 @@ test("a sample of a table or stream comes back without unknown fields", async ()
 
 test("a row seed makes a row independent of its batch", async () => {
   const { start = assert.fail() } = host.start(1n, "get");
-  const convert = async (keys: string[], seed: Buffer, rowSeed = "") => {
+  const convert = async (keys: string[], seed: Buffer, rowSeed: string) => {
     const entries = keys.map((key) => ({ key: Buffer.from(key), value: Buffer.from("0") }));
     const batch = { migration: 0, reverse: false, entries, rowSeed: Buffer.from(rowSeed) };
     const [step] = await host.exchange({ run: 1n, start: { ...start, command: undefined, seed, batch } });
@@ -148,14 +146,4 @@ test("a row seed makes a row independent of its batch", async () => {
   const equalsA = (row?: string[]) => row?.map((value, index) => value === a[index]);
   assert.deepEqual(equalsA(b), [false, false, false, false, true]);
   assert.deepEqual((await convert(["c", "a", "b"], Buffer.from("2"), "row")).slice(1), [a, b]);
-  // Without a row seed, only the stream of the context continues from row to row.
-  const [first, second] = await convert(["a", "a"], createHash("sha256").update("rowa").digest());
-  assert.deepEqual([first, equalsA(second)], [a, [false, true, true, true, true]]);
-});
-
-test("a release without rules has the real clock, and its faults stay faults", async () => {
-  await using legacy = await startHost();
-  assert(Number((await legacy.play("now")).reply) > 0);
-  assert.match((await legacy.play("number")).failure, /a handler returns a string/);
-  assert.match((await legacy.play("date")).failure, /Date cannot be stored/);
 });

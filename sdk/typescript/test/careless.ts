@@ -12,10 +12,6 @@ app.command("get", async (ctx) => JSON.stringify((await items.get(ctx, "a")) ?? 
 app.command("all", async (ctx) => {
   await Promise.all([items.get(ctx, "a"), items.get(ctx, "b")]);
 });
-app.command("all-settled", async (ctx) => {
-  await Promise.allSettled([items.get(ctx, "a"), items.get(ctx, "b")]);
-  items.put(ctx, "a", "late");
-});
 app.command("forget-lock", (ctx) => {
   void items.lock(ctx, "a").then((entry) => entry.set("late"));
 });
@@ -25,7 +21,7 @@ app.command("forget-then-write", (ctx) => {
 });
 app.command("return-under-lock", async (ctx) => {
   using _all = await items.lockAll(ctx);
-  // eslint-disable-next-line @typescript-eslint/return-await -- the mistake under test
+  // eslint-disable-next-line @typescript-eslint/return-await -- the case under test
   return items.get(ctx, "a").then(String);
 });
 app.command("swallow", async (ctx) => {
@@ -48,10 +44,7 @@ app.command("put-under-lock", async (ctx) => {
 app.command("keep", (ctx) => items.delete((kept ??= ctx), "a"));
 app.command("change-first", async (ctx) => String((await list.get(ctx)).push("x")));
 app.command("nan", (ctx) => items.put(ctx, "a", NaN));
-app.command("now", () => String(Date.now()));
-app.command("random", () => Math.random());
-app.command("number", () => 7);
-app.command("date", (ctx) => ctx.spawn(["words", new Date(0)]));
+app.command("pid", () => process.pid);
 app.command("half", async (ctx) => String(await visits.add(ctx, 0.5)));
 app.command("past", (ctx) => ctx.after(-1, ["get"]));
 app.command("surrogate", () => "\ud800");

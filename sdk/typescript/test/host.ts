@@ -1,15 +1,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { EventEmitter, on, once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import { promisify } from "node:util";
 
-import { Server, ServerCredentials, type ServerDuplexStream } from "@grpc/grpc-js";
-
+import { frameOf, splitFrames } from "#internal/frames.js";
 import {
-  type FromApplication,
-  type FromHost,
-  HostService,
+  FromApplication,
+  FromHost,
   type Step,
   type Turn,
 } from "#internal/generated/smrcloud/v1/application.js";
@@ -17,20 +15,15 @@ import {
 export const CARELESS = join(import.meta.dirname, "careless.js");
 export const ORDINARY = join(import.meta.dirname, "ordinary.js");
 
-type Stream = ServerDuplexStream<FromApplication, FromHost>;
-
 /** Starts a program under a host whose turns the test gives. */
 export async function startHost(program = CARELESS, variables: Record<string, string> = {}) {
-  const server = new Server();
-  const calls = new EventEmitter();
-  server.addService(HostService, { attach: (stream: Stream) => calls.emit("attach", stream) });
-  const port = await promisify(server.bindAsync.bind(server))(
-    "127.0.0.1:0",
-    ServerCredentials.createInsecure(),
-  );
-  const address = `127.0.0.1:${port}`;
-  // This server is no proxy, so the application attaches only if it ignores the variable.
-  const env = { SMRCLOUD_HOST: address, grpc_proxy: `http://${address}`, ...variables };
+  const server = createServer().listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  const env = {
+    SMRCLOUD_HOST: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    SMRCLOUD_RULES: "deterministic,strict,keep-fields",
+    ...variables,
+  };
   const child = spawn(process.execPath, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
@@ -38,15 +31,20 @@ export async function startHost(program = CARELESS, variables: Record<string, st
   const unlessEnded = <Value>(promise: Promise<Value>) =>
     Promise.race([promise, ended.then(() => assert.fail("the application has ended"))]);
 
-  const [stream] = (await unlessEnded(once(calls, "attach"))) as [Stream];
-  const messages = on(stream, "data");
+  const [socket] = (await unlessEnded(once(server, "connection"))) as [Socket];
+  server.close();
+  const frames = new EventEmitter();
+  const messages = on(frames, "message");
+  socket.on(
+    "data",
+    splitFrames((body) => frames.emit("message", FromApplication.decode(body))),
+  );
   const receive = async () => ((await unlessEnded(messages.next())).value as [FromApplication])[0];
   const { declaration } = await receive();
 
   return {
     declaration,
-    server,
-    stream,
+    socket,
     child,
     ended,
     start(run: bigint, verb: string, words: string[] = []): Turn {
@@ -68,7 +66,7 @@ export async function startHost(program = CARELESS, variables: Record<string, st
     },
     /** Sends one message, and returns the steps of the next one. */
     async exchange(...turns: Turn[]): Promise<Step[]> {
-      stream.write({ turns });
+      socket.write(frameOf(FromHost.encode({ turns }).finish()));
       return (await receive()).steps;
     },
     /** Runs a command to its end, with no value for any key. */
@@ -86,7 +84,7 @@ export async function startHost(program = CARELESS, variables: Record<string, st
       }
     },
     async [Symbol.asyncDispose]() {
-      server.forceShutdown();
+      socket.destroy();
       await ended;
     },
   };

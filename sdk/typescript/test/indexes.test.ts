@@ -46,8 +46,8 @@ test("a query that does not fit its index is explained", async () => {
   await assert.rejects(index.prefix(ctx, [], { startsWith: "2027" }), /use range/);
 });
 
-test("an index and a greatest age each need version 5", async () => {
-  await using ward = await startHost(WARD, { SMRCLOUD_RULES: "keep-fields" });
+test("the declaration has the schemas of rows, and the greatest age of events", async () => {
+  await using ward = await startHost(WARD);
   assert.equal(ward.declaration?.version, 5);
   assert.match(ward.declaration.containers[0]?.rowSchema ?? "", /"format":"date-time"/);
   assert.match(ward.declaration.schemas.sinceOutputValue ?? "", /"admitted".*schemas\/sinceOutputValue/);

@@ -1,18 +1,15 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 
-import { CARELESS, emptyResult, startHost } from "./host.js";
+import { emptyResult, startHost } from "./host.js";
 
 const host = await startHost();
 after(() => host[Symbol.asyncDispose]());
 
 const OVERLAP = /continued before its last request was answered/;
 const MISTAKES: [verb: string, failure: RegExp, operations: string[]][] = [
-  ["all", OVERLAP, ["read"]],
-  ["all-settled", OVERLAP, ["read"]],
   ["forget-lock", OVERLAP, ["lock"]],
   ["forget-then-write", OVERLAP, ["read"]],
-  ["return-under-lock", OVERLAP, ["lockAll", "read"]],
   ["unlocked", /after its lock had been released/, ["lock", "unlock"]],
   ["nan", /NaN cannot be stored/, []],
   ["half", /amount must be an integer/, []],
@@ -31,10 +28,15 @@ for (const [verb, failure, operations] of MISTAKES) {
   });
 }
 
-test("in a current release, the requests of Promise.all share a step", async () => {
-  await using current = await startHost(CARELESS, { SMRCLOUD_RULES: "keep-fields" });
+test("the requests of Promise.all share a step", async () => {
+  await using current = await startHost();
   const [step] = await current.exchange(current.start(1n, "all"));
   assert.deepEqual([step?.operations.length, step?.wantsEarlier], [2, true]);
+});
+
+test("a request that is returned under a lock runs before the unlock", async () => {
+  const { operations, failure } = await host.play("return-under-lock");
+  assert.deepEqual([operations, failure], [["lockAll", "read", "unlock"], ""]);
 });
 
 test("a context is refused after its command", async () => {

@@ -11,7 +11,6 @@ import { Components } from "#internal/components.js";
 import { Start } from "#internal/generated/smrcloud/v1/application.js";
 import { jsonCodec, writeValue } from "#internal/json.js";
 import { conversionJob } from "#internal/migration.js";
-import { RULES } from "#internal/rules.js";
 import { Values } from "#internal/values.js";
 
 type Options = TypedOptions<unknown, unknown>;
@@ -116,14 +115,11 @@ test("a date is described as text, and reaches the handler as a date", () => {
 
 test("a container stores only what its schema reads again", () => {
   const owner = { kind: "table", name: "seats" } as const;
-  const codec = new Values(owner, { schema: Seat }, RULES);
+  const codec = new Values(owner, { schema: Seat });
   assert.throws(() => codec.encode({ row: 1 }), /the value does not fit/);
   assert.throws(() => codec.decode(Buffer.from("7")), /a stored value does not fit/);
   for (const refinement of [() => Promise.resolve(true), () => assert.fail("the refinement throws")]) {
-    assert.throws(
-      () => new Values(owner, { schema: z.number().refine(refinement) }, RULES).encode(1),
-      MisuseError,
-    );
+    assert.throws(() => new Values(owner, { schema: z.number().refine(refinement) }).encode(1), MisuseError);
   }
 });
 
@@ -144,7 +140,10 @@ test("a migration that forgets its result removes nothing", async () => {
   };
   const job = conversionJob(() => undefined, { from: codec, to: codec });
   await assert.rejects(
-    job.perform(NO_CONTEXT, startWith({ batch })) as Promise<unknown>,
+    job.perform(
+      { reseed: () => undefined } as unknown as typeof NO_CONTEXT,
+      startWith({ batch }),
+    ) as Promise<unknown>,
     /must return a value/,
   );
 });

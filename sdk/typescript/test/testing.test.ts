@@ -118,9 +118,7 @@ test("dates and random ids pass arguments, events, timers, tables and a migratio
   assert.deepEqual(service.parked(), []);
 });
 
-test("a test can decline each rule", async () => {
-  await using lenient = new Service([process.execPath, ORDINARY], { strict: false });
-  assert.equal(await lenient.command("extra"), "ok");
-  await using real = new Service([process.execPath, CARELESS], { deterministic: false });
-  await assert.rejects(real.call(["random"]), DifferenceError);
+test("a test notices a value that is not agreed", async () => {
+  await using careless = new Service([process.execPath, CARELESS]);
+  await assert.rejects(careless.call(["pid"]), DifferenceError);
 });

@@ -17,10 +17,12 @@ test("a wrong allow is refused with the name of its command or stream", () => {
   }
 });
 
-test("only a program with allow announces version 4", async () => {
-  for (const [exposed, version] of Object.entries({ nothing: 3, command: 4, stream: 4 })) {
+test("only what has allow is declared for the web", async () => {
+  for (const exposed of ["nothing", "command", "stream"]) {
     await using host = await startHost(join(import.meta.dirname, "exposing.js"), { EXPOSED: exposed });
-    assert.equal(host.declaration?.version, version, exposed);
+    const { commands, containers } = host.declaration ?? assert.fail();
+    const allowed = [commands.some(({ allow }) => allow), containers.some(({ stream }) => stream?.allow)];
+    assert.deepEqual(allowed, [exposed === "command", exposed === "stream"]);
   }
 });
 

@@ -5,14 +5,11 @@ import { ExactNumber, type Schema } from "smrcloud";
 import { z } from "zod";
 
 import { writeValue } from "#internal/json.js";
-import type { Rules } from "#internal/rules.js";
 import { keepUnknownInClones } from "#internal/unknown-fields.js";
-import { type Owner, Values } from "#internal/values.js";
+import { type Losses, type Owner, Values } from "#internal/values.js";
 
-const ALL: Rules = { isDeterministic: true, isStrict: true, keepsFields: true };
-
-function values<Value>(schema?: Schema<unknown, Value>, rules = ALL, kind: Owner["kind"] = "table") {
-  const codec = new Values({ kind, name: "rows" }, { schema }, rules);
+function values<Value>(schema?: Schema<unknown, Value>, kind: Owner["kind"] = "table", losses?: Losses) {
+  const codec = new Values({ kind, name: "rows" }, { schema }, losses);
   return {
     read: (stored: unknown) => codec.decode(Buffer.from(JSON.stringify(stored))),
     write: (value: unknown): unknown => JSON.parse(codec.encode(value as Value).toString()),
@@ -40,7 +37,7 @@ test("a write that would be read as another value is refused or warned of once, 
     const [schema, value] = [z.object({ a: z.array(item) }), { a: [given, given] }];
     assert.throws(() => values(schema).write(value), reason);
     warn.resetCalls();
-    const { write } = values(schema, { ...ALL, isStrict: false });
+    const { write } = values(schema, "table", "warned");
     assert.equal(JSON.stringify([write(value), write(value)]), JSON.stringify([value, value]));
     assert.equal(warn.callCount(), 1);
     assert.match(String(warn.calls[0]?.arguments[0]), reason);
@@ -50,7 +47,7 @@ test("a write that would be read as another value is refused or warned of once, 
 test("a value without a form in JSON is always refused by its field", () => {
   for (const given of [new Map(), new Set(), undefined, NaN, 1n, String, at, new Date(NaN)]) {
     const value = { before: { x: [] }, a: [{}, given] };
-    assert.throws(() => values(undefined, { ...ALL, isStrict: false }).write(value), /field `a\[1\]`/);
+    assert.throws(() => values(undefined, "table", "warned").write(value), /field `a\[1\]`/);
   }
 });
 
@@ -59,7 +56,7 @@ test("absent fields, exact numbers and rebuilt instances are no differences", ()
   assert.deepEqual(values(Cents.transform(({ cents }) => new Money(cents))).write(new Money(1)), {
     cents: 1,
   });
-  const exact = new Values({ kind: "cell", name: "sum" }, { exactNumbers: true }, ALL);
+  const exact = new Values({ kind: "cell", name: "sum" }, { exactNumbers: true });
   assert.equal(exact.encode([1, 2n, new ExactNumber("1.50")]).toString(), "[1,2,1.50]");
 });
 
@@ -109,14 +106,12 @@ test("unknown fields travel with the objects that were read", () => {
   assert.deepEqual(sorted.write(sorted.read(bills)), bills.toReversed());
 });
 
-test("unknown fields pass a migration, reach no client, and need their rule", () => {
+test("unknown fields pass a migration, and reach no client", () => {
   const [row, known] = [values(Patient).read(stored), { bed: 1, bills: [{ cents: 2 }, { cents: 1 }] }];
   const Later = Patient.extend({ allergies: z.array(z.string()).default([]) });
-  for (const schema of [undefined, Later])
-    assert.deepEqual(values(schema, ALL, "migration").write(row), stored);
+  for (const schema of [undefined, Later]) assert.deepEqual(values(schema, "migration").write(row), stored);
   assert.equal(writeValue(row), JSON.stringify(known));
-  assert.deepEqual(values(Patient, ALL, "stream").write(row), known);
-  assert.deepEqual(values(Patient, { ...ALL, keepsFields: false }).read(stored), known);
+  assert.deepEqual(values(Patient, "stream").write(row), known);
 });
 
 test("a merge keeps the unknown fields of both objects", () => {

@@ -1,7 +1,7 @@
 //! Makes a service from a backup.
 
 use futures_util::future::{Either, select};
-use smr_cloud::restore::{AdministratorKey, Backup, HeldTimers, Purpose, REPLACED, restore};
+use smr_cloud::restore::{AdministratorKey, Backup, Purpose, REPLACED, restore};
 use smr_cloud::users::Users;
 use smr_cloud::{DeployOptions, ProgramSource, Progress};
 use smr_plan::Blueprint;
@@ -71,17 +71,8 @@ impl Restore<'_> {
             Purpose::Copy => "a copy",
             Purpose::TakeOver => "a paused verb",
         };
-        match timers {
-            HeldTimers::Waiting(0) => {}
-            HeldTimers::Waiting(_) => {
-                warn(service, format!("the timers of {whose} wait until `smrcloud resume {name}`"));
-            }
-            HeldTimers::Unsupported => {
-                warn(
-                    service,
-                    format!("the timers of {whose} run, because the backup predates release 0.4.0"),
-                );
-            }
+        if timers > 0 {
+            warn(service, format!("the timers of {whose} wait until `smrcloud resume {name}`"));
         }
         state
     }

@@ -1,16 +1,22 @@
 //! Gives a service the `smrcloud` of its administrator.
 
+use std::path::PathBuf;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::releases::{current_programs, is_staged};
 use smr_cloud::{DeployOptions, ProgramSource};
 use smr_offer_state::{Answer, Role};
+use smr_pack::Pack;
 use smr_plan::{Application, Durability};
+use smr_sdk_host::OUTDATED_SDK;
 
 use super::apply::Apply;
 use crate::error::Error;
 use crate::operation::{Mode, Operation, Request};
 use crate::service::Service;
+
+const WAITS: &str = "it stays on its old smrcloud until its owner releases it again.";
 
 /// Gives the replicas and their agents the smrcloud of the leading server. The application, its packages and
 /// the number of its release stay.
@@ -58,6 +64,10 @@ impl Operation for Upgrade {
             Application::Builtin(_) => ProgramSource::Described,
             Application::Command(_) | Application::Image(_) => ProgramSource::Upgraded(before.clone()),
         };
+        let in_pack = |file: &PathBuf| Pack::open(file).ok()?.removed_mode();
+        if let Some(mode) = blueprint.removed_mode().or_else(|| before.iter().find_map(in_pack)) {
+            return skipped(&format!("{WAITS} {mode}"));
+        }
         // The replicas may run the staged application, and the upgrade would bring the previous one back.
         if service.follower.memo().is_none() && is_staged(service.dir)? {
             return Err(Error::failed("its last release is unfinished; its owner completes it with `up`"));
@@ -69,6 +79,9 @@ impl Operation for Upgrade {
         match &deployed.shortfalls()[..] {
             [] if current_programs(service.dir)? == before => Ok(Upgraded::Current),
             [] => Ok(Upgraded::Upgraded),
+            [why] if why.contains(OUTDATED_SDK) => {
+                skipped(&format!("{WAITS} Its SDK is too old: install the current one, and release again"))
+            }
             shortfalls => Err(Error::failed(shortfalls.join("\n"))),
         }
     }

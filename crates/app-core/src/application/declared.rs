@@ -1,6 +1,6 @@
 //! What the host knows of declared commands. The crate `smr-commands` decides what their bytes mean.
 //!
-//! From version 10 on, commands and replies with [`MARK`] belong to the host:
+//! Commands and replies with [`MARK`] belong to the host:
 //!
 //! - A client's command that begins with it is for a declared handler. An application without declarations
 //!   never gets it, so a gateway can send it to any service.
@@ -91,7 +91,6 @@ pub trait Declared<A: ?Sized>: Send + Sync {
 pub type Executing<'a> = Pin<Box<dyn Future<Output = Vec<u8>> + Send + 'a>>;
 
 /// A part of an import that the program reads.
-#[doc(hidden)]
 pub type Decoding<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The source of a command.
@@ -133,7 +132,7 @@ pub(crate) fn escape(reply: &mut Vec<u8>) {
     reply.insert(RAISED.len(), ESCAPE);
 }
 
-/// The bytes of the application in a reply of the host, from version 10 on.
+/// The bytes of the application in a reply of the host.
 ///
 /// # Errors
 /// The text of the fault for which the reply stands.
@@ -184,7 +183,7 @@ pub(crate) fn is_undeclared(application: &impl Application, ctx: &Context, comma
     if ctx.visitor().is_some() {
         return !application.commands().is_some_and(Declared::enforces_allow);
     }
-    application.commands().is_none() && command.starts_with(MARK) && ctx.has_rules_of_0_3_0()
+    application.commands().is_none() && command.starts_with(MARK)
 }
 
 /// Declarations take precedence, as in [`only_reads`]. Otherwise a command could pass as one that only reads,
@@ -197,9 +196,7 @@ pub(crate) async fn execute(application: &impl Application, ctx: &Context, comma
 }
 
 pub(crate) fn only_reads(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {
-    application
-        .commands()
-        .map_or_else(|| application.only_reads_in(ctx, command), |all| all.only_reads(ctx, command))
+    application.commands().map_or_else(|| application.only_reads(command), |all| all.only_reads(ctx, command))
 }
 
 pub(crate) fn frees_space(application: &impl Application, ctx: &Context, command: &[u8]) -> bool {

@@ -74,8 +74,7 @@ impl Context {
     }
 
     fn named_timers(&self) -> Result<Arc<Timers>, TimerError> {
-        let timers = self.host_timers().ok_or(TimerError::NoHost)?;
-        if self.has_rules_of_0_3_0() { Ok(timers) } else { Err(TimerError::NotUpgraded) }
+        self.host_timers().ok_or(TimerError::NoHost)
     }
 }
 
@@ -124,9 +123,6 @@ pub enum TimerError {
         /// Bytes of the command.
         bytes: usize,
     },
-    /// The service has the rules of a release before 0.3.0.
-    #[error("timers have names from release 0.3.0 on, and the service is not upgraded yet")]
-    NotUpgraded,
     /// The context was made by [`Context::new`], not by a host.
     #[error("this command has no host that keeps timers")]
     NoHost,

@@ -3,12 +3,10 @@
 use std::sync::{Arc, OnceLock};
 
 use super::{Asked, Committed, Context, Place, Surroundings};
-use crate::behaviour::Behaviour;
 use crate::timers::Timers;
 
 /// The reason why a read has no outcome.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Abandoned {
     /// It waits, has an effect, or uses something that a snapshot lacks.
     NeedsLog,
@@ -25,7 +23,6 @@ pub enum Abandoned {
 /// A read in progress.
 #[derive(Debug)]
 pub struct Reading {
-    pub(crate) behaviour: Behaviour,
     pub(crate) abandoned: OnceLock<Abandoned>,
 }
 
@@ -37,10 +34,6 @@ impl Reading {
 }
 
 impl Surroundings for Reading {
-    fn behaviour(&self) -> Behaviour {
-        self.behaviour
-    }
-
     fn spawn(&self, _: Place, _: &Context, _: Vec<u8>, _: Option<Committed>) -> Asked<'_> {
         self.abandon(Abandoned::NeedsLog);
         Box::pin(std::future::pending())

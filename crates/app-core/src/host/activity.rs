@@ -14,7 +14,6 @@ use super::meter::{Failed, Measured, Meter};
 use super::pending::PendingCommand;
 use super::{CommandFault, CommandOutcome};
 use crate::application::{Place, declared};
-use crate::behaviour::Behaviour;
 use crate::state::TimerState;
 use crate::writes::{Recording, Write, Writes, hashed};
 
@@ -42,8 +41,8 @@ pub struct CommandResult {
     pub writes: Vec<Write>,
 }
 
-/// Most operations on locks of a command in one block, from release 0.2.0 on. A loop around a lock
-/// ends there, on every replica alike.
+/// Most operations on locks of a command in one block. A loop around a lock ends there, on every replica
+/// alike.
 pub(super) const OPERATIONS_MAX: u64 = 1 << 22;
 
 /// How long a command may run.
@@ -53,6 +52,7 @@ pub(super) enum May {
     NotBegin,
     /// Up to [`OPERATIONS_MAX`].
     LockOften,
+    /// A read of a snapshot, which takes no lock.
     Unlimited,
 }
 
@@ -76,12 +76,7 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    pub(super) fn new(
-        block: Slot,
-        pending: Arc<PendingCommand>,
-        may: May,
-        behaviour: Behaviour,
-    ) -> Arc<Activity> {
+    pub(super) fn new(block: Slot, pending: Arc<PendingCommand>, may: May) -> Arc<Activity> {
         Arc::new(Activity {
             block,
             pending,
@@ -92,7 +87,7 @@ impl Activity {
                 May::LockOften => OPERATIONS_MAX,
                 May::Unlimited => u64::MAX,
             },
-            writes: Writes::under(behaviour),
+            writes: Writes::default(),
             outcome: AtomicU64::new(0),
             started_us: AtomicU64::new(0),
             repeats: AtomicU32::new(0),
@@ -147,14 +142,13 @@ impl Activity {
 
     /// The outcome that the host reports for the one with which the command has ended.
     #[inline]
-    pub(super) fn conclude(&self, mut outcome: CommandOutcome, behaviour: Behaviour) -> CommandOutcome {
+    pub(super) fn conclude(&self, mut outcome: CommandOutcome) -> CommandOutcome {
         if let Some(fault) = self.fault() {
             return CommandOutcome::Fault(fault);
         }
         if let CommandOutcome::Answer(reply) = &mut outcome
             && declared::looks_raised(reply)
             && !self.writes.has_raised()
-            && behaviour >= Behaviour::V0_3_0
         {
             declared::escape(reply);
         }
@@ -242,18 +236,13 @@ impl Activity {
         })
     }
 
-    /// Its result, in the encoding of a [`CommandResult`].
-    pub(super) fn encode_result(&self, bytes: &mut Vec<u8>) {
-        smr_wire::encode_onto(bytes, &(self.place(), self.word(), &*self.writes.all()));
-    }
-
-    /// Length of that encoding.
-    pub(super) fn result_bytes(&self) -> usize {
-        smr_wire::encoded_len(&(self.place(), self.word(), &*self.writes.all()))
+    pub(super) fn result(&self) -> CommandResult {
+        let writes = self.writes.all().clone();
+        CommandResult { place: self.place().clone(), word: self.word().to_owned(), writes }
     }
 
     /// The first word, if the command is text. The rest may be confidential.
-    fn word(&self) -> &str {
+    pub(super) fn word(&self) -> &str {
         let command = &self.pending.command;
         first_word(command).or_else(|| first_word(command.strip_prefix(declared::MARK)?)).unwrap_or_default()
     }

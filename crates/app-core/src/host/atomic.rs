@@ -15,17 +15,15 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use smr_uds::{Access, Condvar, KeyRequest, Mutex, Span};
+use smr_uds::{Access, Condvar, Mutex};
 use smr_wire::client::{ERROR_PREFIX, is_error};
 use smr_wire::stream::{Answer, Request};
 use smr_wire::{Timestamp, delivery};
 
-use super::Correction;
 use super::activity::{Activity, watched};
 use super::streams::{Admitted, NoRoom, page_room};
 use crate::application::{Application, Committed, Context, Unavailable, declared};
-use crate::behaviour::Behaviour;
-use crate::state::{Effects, Further, Interrupt, State, TimerState, Transaction, lock_key};
+use crate::state::{Effects, Further, Interrupt, State, TimerState, Transaction};
 use crate::timers::Timers;
 
 /// What the commands of an atomic application share.
@@ -95,8 +93,8 @@ impl Atomic {
                     false => reply,
                 }
             };
-            let commits = (context.behaviour() >= Behaviour::V0_4_0).then(|| Arc::clone(&self.commits));
-            Some((access, Transaction::attempt(access, context.now(), commits, run).await))
+            let commits = Arc::clone(&self.commits);
+            Some((access, Transaction::attempt(access, context.now(), Some(commits), run).await))
         };
         // A client's command was checked before it began. A timer may need no room without declaring so.
         let needs_room = move |reply: &[u8], effects: &Effects| {
@@ -138,9 +136,7 @@ impl Atomic {
         let _commits = self.commits.lock().await;
         let stream = state.readable_stream(&stream);
         stream
-            .and_then(|it| {
-                it.serve(verb, context.behaviour(), context.now(), page_room(self.reply_bytes_max))
-            })
+            .and_then(|it| it.serve(verb, context.now(), page_room(self.reply_bytes_max)))
             .unwrap_or_else(Answer::Refused)
     }
 
@@ -156,22 +152,6 @@ impl Atomic {
         stream
             .and_then(|it| it.deliver(&consumer, verb, now, page_room(self.reply_bytes_max)))
             .unwrap_or_else(delivery::Answer::Refused)
-    }
-
-    /// Locks the entries of `corrections` and the `indexes`, and excludes commits until the guard is dropped.
-    pub(super) async fn lock_entries(
-        &self,
-        corrections: &[Correction],
-        indexes: Vec<Span>,
-    ) -> smr_uds::MutexGuard<'_, ()> {
-        let spans = corrections
-            .iter()
-            .map(|entry| Span::Key(lock_key(&entry.table, &entry.key)))
-            .chain(indexes)
-            .collect();
-        let locked = smr_uds::lock_keys(KeyRequest::new(spans, Access::Write)).await;
-        locked.expect("the first request of a task never undoes it");
-        self.commits.lock().await
     }
 
     /// Forgets all conditions, at a checkpoint or restore. All waiting commands start again then. A

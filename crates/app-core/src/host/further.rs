@@ -1,5 +1,5 @@
-//! Runs timers and spawned commands. No client learns how they end. So from release 0.4.0 on, the host keeps
-//! each one that could not run; see [`crate::timers`].
+//! Runs timers and spawned commands. No client learns how they end. So the host keeps each one that could not
+//! run; see [`crate::timers`].
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -10,12 +10,12 @@ use smr_wire::client::is_error;
 use super::activity::{Activity, watched};
 use super::pending::{Allowed, PendingCommand};
 use super::queue::Ticket;
-use super::{Around, Inner, ROOM, Reply, SlotRules};
+use super::tentative::Supervision;
+use super::{Around, Inner, ROOM, Reply};
 use crate::application::declared::{self, Origin};
 use crate::application::{Application, Committed, Place, Unavailable};
-use crate::behaviour::Behaviour;
 use crate::state::{KeyedTimer, Timer, TimerState};
-use crate::timers::{Pauses, Restraints, Timers};
+use crate::timers::{Pauses, Restraints, TimerRules, Timers};
 
 /// The text of the refusal itself may differ between the builds of a program.
 const NOT_TAKEN: &str = "the program does not take its verb or its arguments";
@@ -29,7 +29,7 @@ pub(super) enum Starter {
 
 impl<A: Application> Inner<A> {
     /// Admits a task that starts the due timers.
-    pub(super) fn admit_timers(self: &Arc<Self>, ticket: Ticket, rules: Arc<SlotRules>) {
+    pub(super) fn admit_timers(self: &Arc<Self>, ticket: Ticket, rules: Arc<(TimerRules, Supervision)>) {
         let host = Arc::downgrade(self);
         let make = move || start_timers(host.clone(), ticket, Arc::clone(&rules));
         let admitted = self.scheduler.admit_restartable(make, self.follow(ticket));
@@ -40,7 +40,7 @@ impl<A: Application> Inner<A> {
 impl<A: Application> Around<A> {
     /// Starts a command in the block of its parent.
     pub(super) async fn start(&self, pending: PendingCommand, starter: Starter) -> Result<(), Unavailable> {
-        let Around { ticket: parent, now, behaviour, .. } = *self;
+        let Around { ticket: parent, now, .. } = *self;
         let host = self.host.upgrade().ok_or(Unavailable::NoHost)?;
         let activity = host.queue().spawned(parent, pending);
         let child = Arc::new(Child { host: self.host.clone(), parent, activity, starter, now });
@@ -52,13 +52,10 @@ impl<A: Application> Around<A> {
             {
                 return;
             }
-            let (is_kept, activity) = (behaviour >= Behaviour::V0_4_0, &*child.activity);
-            if is_kept {
-                let child = Arc::clone(&child);
-                smr_uds::on_fault(move |fault| async move {
-                    child.hold(stopped(&child.activity).unwrap_or_else(|| TimerState::parked(&fault))).await;
-                });
-            }
+            let (faulted, activity) = (Arc::clone(&child), &*child.activity);
+            smr_uds::on_fault(move |fault| async move {
+                faulted.hold(stopped(&faulted.activity).unwrap_or_else(|| TimerState::parked(&fault))).await;
+            });
             let PendingCommand { command, allowed, .. } = activity.pending();
             let context = activity.pending().context(now, surroundings);
             let reply = match atomic {
@@ -69,7 +66,7 @@ impl<A: Application> Around<A> {
                 }
                 None => watched(activity, declared::execute(&*application, &context, command)).await,
             };
-            if is_kept && let Some(state) = obstacle(&*application, activity, &reply) {
+            if let Some(state) = obstacle(&*application, activity, &reply) {
                 child.hold(state).await;
             }
         })
@@ -83,18 +80,19 @@ pub(super) fn has_room(application: &impl Application, stream: &str, bytes: u64)
     application.state().is_none_or(|state| !state.lacks_room(stream, bytes))
 }
 
-async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rules: Arc<SlotRules>) -> Reply {
+async fn start_timers<A: Application>(
+    host: Weak<Inner<A>>,
+    ticket: Ticket,
+    rules: Arc<(TimerRules, Supervision)>,
+) -> Reply {
     let Some(host) = host.upgrade() else { return Ok(Vec::new()) };
-    let Some((own, now, behaviour)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
-    let around = Around { host: Arc::downgrade(&host), ticket, now, behaviour };
+    let Some((own, now)) = host.queue().begins(ticket) else { return Ok(Vec::new()) };
+    let around = Around { host: Arc::downgrade(&host), ticket, now };
     let (application, atomic, timers) = host.into_parts();
-    if let Some(times) = own.pending().times {
-        times.begin(now)?;
-        smr_uds::wake_due().await;
-    }
-    let SlotRules { timers: rules, supervision, .. } = &*rules;
-    let is_kept = behaviour >= Behaviour::V0_4_0;
-    let commits = atomic.as_ref().filter(|_| is_kept).map(|atomic| &*atomic.commits);
+    smr_uds::set_time(now.0, u64::MAX);
+    smr_uds::wake_due().await;
+    let (rules, supervision) = &*rules;
+    let commits = atomic.as_ref().map(|atomic| &*atomic.commits);
     if let (Some(by_ms), Some(commits), Some(state)) = (rules.set_back_ms(), commits, application.state()) {
         let _commits = commits.lock().await;
         state.set_leases_back(by_ms);
@@ -106,17 +104,15 @@ async fn start_timers<A: Application>(host: Weak<Inner<A>>, ticket: Ticket, rule
         state.expiring_streams().for_each(|stream| stream.with(|log| log.expire(now)));
     }
     let has_room = |stream: Option<&str>, bytes| {
-        is_kept && stream.map_or(!rules.is_state_full, |stream| has_room(&*application, stream, bytes))
+        stream.map_or(!rules.is_state_full, |stream| has_room(&*application, stream, bytes))
     };
     let pauses = Pauses::new(&supervision.paused);
     let restraints = Restraints::new(&supervision.parked, &pauses);
     let taken = timers.take_due(now, rules, restraints, commits, &has_room).await;
     let places = (0..).map(|index| Place { path: vec![index], ..own.place().clone() });
     let due = Arc::new(Due { all: places.zip(taken.into_iter().map(Arc::new)).collect(), started: 0.into() });
-    if is_kept {
-        let (due, timers) = (Arc::clone(&due), Arc::clone(&timers));
-        smr_uds::on_fault(move |_| async move { due.return_to(&timers).await });
-    }
+    let (rest, kept_by) = (Arc::clone(&due), Arc::clone(&timers));
+    smr_uds::on_fault(move |_| async move { rest.return_to(&kept_by).await });
     let allowed = if rules.is_state_full { Allowed::ReadingOrFreeing } else { Allowed::All };
     for (place, keyed) in &due.all {
         if keyed.timer.state.is_parked() {

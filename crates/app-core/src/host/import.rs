@@ -11,17 +11,13 @@ use super::atomic::Atomic;
 use super::pending::Allowed;
 use crate::application::declared::{self, Declared, Origin};
 use crate::application::{Application, Context};
-use crate::behaviour::Behaviour;
 use crate::call::{VERB_BYTES_MAX, verb_of};
 pub use crate::import::*;
 use crate::state::{Imports, State, TimerState};
 
 #[inline]
 pub(super) fn is_request(command: &[u8], context: &Context) -> bool {
-    Request::is_in(command)
-        && context.behaviour() >= Behaviour::V0_4_0
-        && context.visitor().is_none()
-        && Origin::of(context.place()) == Origin::Client
+    Request::is_in(command) && context.visitor().is_none() && Origin::of(context.place()) == Origin::Client
 }
 
 pub(super) async fn serve<A: Application>(

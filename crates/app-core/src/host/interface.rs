@@ -6,12 +6,11 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
 
-use super::activity::{CommandResult, Computing};
+use super::activity::Computing;
 use super::meter::Meter;
 use super::migrations::MigrationProgress;
 use super::processes::Processes;
 use super::report::Report;
-use super::rulings::SlotRules;
 use super::snapshot_reads::Readable;
 use super::swap::Swappable;
 use super::tentative::{ProcessReport, Root, SlotEnd};
@@ -30,16 +29,6 @@ pub trait AnyHost: Send + Sync {
     /// # Errors
     /// [`HostError`]; nothing has changed then.
     fn execute(&self, work: SlotWork) -> Result<(), HostError>;
-
-    /// Like [`AnyHost::execute`], under the rules that a service gives. A host that wraps another one must
-    /// pass them on: by default, they are ignored.
-    ///
-    /// # Errors
-    /// [`HostError`]; nothing has changed then.
-    fn execute_under(&self, work: SlotWork, rules: SlotRules) -> Result<(), HostError> {
-        let _ = rules;
-        self.execute(work)
-    }
 
     /// Takes a snapshot after `slot`, which must be the last slot passed, and reports
     /// [`HostEvent::Checkpointed`]. All earlier commands have ended then, and no later one has started. All
@@ -67,57 +56,35 @@ pub trait AnyHost: Send + Sync {
     fn due(&self) -> Option<Timestamp>;
 
     /// How many timers are scheduled, wait for room, or are parked. The cost does not grow with their number.
-    fn timers(&self) -> TimerSummary {
-        TimerSummary::default()
-    }
+    fn timers(&self) -> TimerSummary;
 
     /// The commands that threads execute at this moment. They differ between replicas.
     fn computing(&self) -> Vec<Computing>;
 
-    /// What a command did in the block of `slot`. `None` if the host does not know it any more.
-    fn result(&self, slot: Slot, which: &WhichCommand) -> Option<CommandResult>;
-
     /// Takes the end of a tentative slot, once that was reported, and drops earlier ones. A restore drops
     /// all. The host keeps the last [`queue_slots_max`](super::HostConfig::queue_slots_max).
-    #[doc(hidden)]
-    fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
-        let _ = slot;
-        None
-    }
+    fn take_end(&self, slot: Slot) -> Option<SlotEnd>;
 
     /// Its part in a release without a stop.
-    #[doc(hidden)]
-    fn swappable(&self) -> Option<&dyn Swappable> {
-        None
-    }
+    fn swappable(&self) -> Option<&dyn Swappable>;
 
     /// `None` if all its reads need the log.
-    #[doc(hidden)]
-    fn readable(&self) -> Option<&dyn Readable> {
-        None
-    }
+    fn readable(&self) -> Option<&dyn Readable>;
 
     /// `None` if the application runs in this process, or cannot have several.
-    #[doc(hidden)]
     fn processes(&self) -> Option<&dyn Processes> {
         None
     }
 
     /// The root of a command that is running.
-    #[doc(hidden)]
-    fn root_of(&self, place: &Place) -> Option<Root> {
-        let _ = place;
-        None
-    }
+    fn root_of(&self, place: &Place) -> Option<Root>;
 
     /// `None` if the application runs in this process.
-    #[doc(hidden)]
     fn process(&self) -> Option<ProcessReport> {
         None
     }
 
     /// Kills the application's own process at once. The host executes nothing more.
-    #[doc(hidden)]
     fn kill_process(&self) {}
 
     /// Whether the application can answer `command` [at rest](crate::Application::read_at_rest).
@@ -136,66 +103,33 @@ pub trait AnyHost: Send + Sync {
 
     /// Bytes by which the state has grown since the last snapshot or restore. It depends on timing, so it is
     /// only a hint. `None` for an application without [`Application::state`](crate::Application::state).
-    fn growth(&self) -> Option<i64> {
-        None
-    }
+    fn growth(&self) -> Option<i64>;
 
-    /// Reports each command of a client to `meter` from now on. By default, nothing is measured.
-    fn measure(&self, meter: Arc<dyn Meter>) {
-        let _ = meter;
-    }
+    /// Reports each command of a client to `meter` from now on.
+    fn measure(&self, meter: Arc<dyn Meter>);
 
     /// The tables for whose locks commands wait at this moment, each with their number.
-    fn contention(&self) -> Vec<(Arc<str>, usize)> {
-        Vec::new()
-    }
+    fn contention(&self) -> Vec<(Arc<str>, usize)>;
 
     /// Whether the application is [atomic](crate::Application::atomic).
-    fn is_atomic(&self) -> bool {
-        false
-    }
+    fn is_atomic(&self) -> bool;
 
     /// The application's [containers](crate::Application::state).
-    fn containers(&self) -> Option<&State> {
-        None
-    }
+    fn containers(&self) -> Option<&State>;
 
     /// How far migrations have come.
-    fn migration_progress(&self) -> MigrationProgress {
-        MigrationProgress::default()
-    }
+    fn migration_progress(&self) -> MigrationProgress;
 
-    /// Checks for the trial of a release that the application can continue with the state in `chunks`. Call
-    /// it once they are restored, before any slot.
-    ///
-    /// # Errors
-    /// The application would refuse a waiting or delayed command, or cannot read an entry.
-    fn examine(&self, chunks: &[Chunk]) -> Result<(), String> {
-        let _ = chunks;
-        Ok(())
-    }
-
-    /// As [`AnyHost::examine`], but the report lists the timers that the application would refuse, and the
+    /// Checks for a rehearsal that the application can continue with the state in `chunks`. Call it once they
+    /// are restored, before any slot. The report lists the timers that the application would refuse, and the
     /// stored fields that it does not know. `on_read` gets the number of items read since its last call.
     ///
     /// # Errors
     /// The application would refuse a waiting command, or cannot read a row or a waiting event.
-    fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {
-        let _ = on_read;
-        self.examine(chunks).map(|()| Report::default())
-    }
+    fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String>;
 
     /// The scheduler of the commands. The owner of the host must poll it.
     fn scheduler(&self) -> &Scheduler;
-}
-
-/// A command in the block of a slot.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum WhichCommand {
-    /// By its index in [`HostEvent::Executed::results`].
-    Nth(usize),
-    /// By its place.
-    At(Place),
 }
 
 /// The receiver of a host's events.
@@ -216,6 +150,9 @@ pub enum HostEvent {
         /// A hash of the outcome and the writes of each command that ended here, and of all that were spawned
         /// here. Equal on all replicas, if the application is deterministic.
         results: Vec<u64>,
+        /// In a [replay](super::SlotRules::is_replay), the first word of the command of each result.
+        /// Otherwise empty.
+        words: Vec<String>,
     },
     /// A snapshot after a slot. It contains the application's state, the waiting commands and the delayed
     /// ones.

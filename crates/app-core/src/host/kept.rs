@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!   header: one or more pieces | the pages of timers | the application's chunks
-//!   \_ trace, waiting commands, list of timers; times of the waiting commands; blocks of the pages;
+//!   \_ mark, waiting commands, list of timers; times of the waiting commands; blocks of the pages;
 //!      time, blocks of the held timers
 //! ```
 //!
-//! The header ends early if its further parts would be empty. So it keeps the bytes of earlier releases.
+//! Empty parts at the end of the header take no bytes. Logs contain digests of whole states, and a replay
+//! must reach them, so these bytes are fixed.
 
 use std::sync::Arc;
 
@@ -21,23 +22,22 @@ use crate::state::outline::pages_of;
 use crate::state::{Chunk, Timer, TimerBlocks, TimerPages};
 use crate::timers::{Listed, Timers, by_time, park};
 
+/// The beginning of a header.
+const MARK: u64 = 0;
+
 /// The state of a host without its application. Equal on every replica. Creating it costs only references.
 #[derive(Debug)]
 pub struct HostState {
-    /// Digest of all lock grants since the previous checkpoint, so that checkpoint votes detect replicas with
-    /// different schedules. 0 from release 0.2.0 on, which compares results instead.
-    pub(super) trace: u64,
     /// Commands that wait on a condition, in the order in which they run again.
     waiting: Vec<Arc<PendingCommand>>,
     listed: Arc<Listed>,
     pub(super) pages: TimerPages,
-    /// The agreed time of the last slot with a task, which migrations get. 0 before release 0.4.0.
+    /// The agreed time of the last slot with a task, which migrations get. 0 if none is known.
     pub(super) time: Timestamp,
 }
 
 /// A command that waits on a condition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Waiting<'a> {
     /// The slot that decided it.
     pub slot: Slot,
@@ -52,12 +52,12 @@ pub struct Waiting<'a> {
 }
 
 impl HostState {
-    pub(super) fn new(trace: u64, waiting: Vec<Arc<PendingCommand>>, timers: &Timers) -> HostState {
+    pub(super) fn new(waiting: Vec<Arc<PendingCommand>>, timers: &Timers) -> HostState {
         let (listed, pages) = timers.cut();
-        HostState { trace, waiting, listed, pages, time: Timestamp(0) }
+        HostState { waiting, listed, pages, time: Timestamp(0) }
     }
 
-    /// The agreed time of the last slot with a task. `None` in a state of an earlier release.
+    /// The agreed time of the last slot with a task. `None` if the state knows of no such slot.
     #[must_use]
     pub fn time(&self) -> Option<Timestamp> {
         Some(self.time).filter(|time| *time > Timestamp(0))
@@ -90,7 +90,6 @@ impl HostState {
 
     /// Decodes the bytes of the header alone, so the result lacks the timers in pages. Also returns the
     /// numbers of those pages: by time, by name, and held.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_header(header: &[u8]) -> Option<(HostState, [usize; 3])> {
         read_header(header).ok().map(|(state, blocks)| (state, blocks.map(|blocks| pages_of(&blocks))))
@@ -124,13 +123,12 @@ impl HostState {
 
     /// The waiting commands that the next program has to take. A visitor must not be able to prevent a
     /// release, so its command gets the refusal instead.
-    #[doc(hidden)]
     pub fn waiting_of_clients(&self) -> impl Iterator<Item = Waiting<'_>> {
         self.waiting().filter(|waiting| waiting.visitor.is_none())
     }
 
     pub(super) fn header(&self) -> Vec<Chunk> {
-        let mut bytes = smr_wire::encode(&(self.trace, &self.waiting, &self.listed));
+        let mut bytes = smr_wire::encode(&(MARK, &self.waiting, &self.listed));
         let [by_time, by_name, held] = self.pages.blocks();
         let times = Vec::from_iter(self.waiting.iter().map(|pending| pending.times));
         let has_time = self.time > Timestamp(0) || !held.is_empty();
@@ -161,7 +159,10 @@ impl HostState {
 
 /// The state without its pages, and their blocks.
 fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
-    let (trace, mut waiting, listed): (u64, Vec<_>, _) = BorshDeserialize::deserialize(&mut bytes)?;
+    let (mark, mut waiting, listed): (u64, Vec<_>, _) = BorshDeserialize::deserialize(&mut bytes)?;
+    if mark != MARK {
+        return Err(std::io::Error::other("the state of its host has another format"));
+    }
     if !bytes.is_empty() {
         read_times(&mut bytes, &mut waiting)?;
     }
@@ -169,7 +170,7 @@ fn read_header(mut bytes: &[u8]) -> std::io::Result<(HostState, TimerBlocks)> {
         if bytes.is_empty() { Default::default() } else { BorshDeserialize::deserialize(&mut bytes)? };
     let (time, held) = if bytes.is_empty() { Default::default() } else { borsh::from_slice(bytes)? };
     let blocks = [by_time, by_name, held];
-    Ok((HostState { trace, waiting, listed, pages: TimerPages::default(), time }, blocks))
+    Ok((HostState { waiting, listed, pages: TimerPages::default(), time }, blocks))
 }
 
 /// Reads the times of `waiting` from the beginning of `bytes`.
@@ -192,7 +193,7 @@ fn read_times(bytes: &mut &[u8], waiting: &mut [Arc<PendingCommand>]) -> std::io
 /// The chunks are no state of a host and its application.
 pub fn without_waiting(chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
     let (state, application) = HostState::read(chunks)?;
-    Ok(HostState { trace: 0, waiting: Vec::new(), ..state }.before(application))
+    Ok(HostState { waiting: Vec::new(), ..state }.before(application))
 }
 
 /// The state in `chunks` in which the timers of the chosen verbs are parked, and the number of those that
@@ -200,7 +201,6 @@ pub fn without_waiting(chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
 ///
 /// # Errors
 /// The chunks are no state of a host and its application.
-#[doc(hidden)]
 pub fn with_timers_parked(
     chunks: &[Chunk],
     reason: &str,
@@ -236,7 +236,7 @@ mod tests {
         let mut pages = TimerPages::default();
         timers.iter().step_by(2).for_each(|timer| pages.change(&timer.name, Some(timer)));
         let waiting = vec![Arc::new(PendingCommand::child(place, caller, b"waits".to_vec()))];
-        let state = HostState { trace: 7, waiting, listed: Arc::new(listed), pages, time: Timestamp(3) };
+        let state = HostState { waiting, listed: Arc::new(listed), pages, time: Timestamp(3) };
         let own = Chunk::new(b"own".to_vec());
         let chunks = [state.header(), state.pages.chunks().collect(), vec![own.clone()]].concat();
         assert_eq!(HostState::read(&chunks).expect("a state").0.waiting().count(), 1);
@@ -265,7 +265,7 @@ mod tests {
         pages.remove(&held);
         held.timer.state = crate::TimerState::STATE_FULL;
         pages.put_back(&held);
-        let state = HostState { trace: 0, waiting: Vec::new(), listed: Arc::default(), pages, time: due };
+        let state = HostState { waiting: Vec::new(), listed: Arc::default(), pages, time: due };
         let chunks = [state.header(), state.pages.chunks().collect()].concat();
         for (at, bit) in (0..chunks.len()).flat_map(|at| (0..512).map(move |bit| (at, bit))) {
             let mut changed = chunks.clone();

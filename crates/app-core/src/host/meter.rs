@@ -2,6 +2,7 @@
 
 use smr_wire::{ClientId, Slot};
 
+use super::CommandResult;
 use crate::application::Place;
 
 /// Receives the measurements of a host. It is called under a mutex of the host, so it must be quick and must
@@ -22,11 +23,15 @@ pub trait Meter: Send + Sync + std::fmt::Debug {
     fn failed(&self, command: Failed<'_>) {
         let _ = command;
     }
+
+    /// A slot is complete. Its `results` are sorted by place, and each is copied only when it is read.
+    fn completed(&self, results: &mut dyn Iterator<Item = CommandResult>) {
+        let _ = results;
+    }
 }
 
 /// A command for which [`note_failure`](crate::note_failure) was called.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Failed<'a> {
     /// Its first word. Empty if the command is not text.
     pub word: &'a str,
@@ -38,7 +43,6 @@ pub struct Failed<'a> {
 
 /// A command that has ended.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Measured<'a> {
     /// Its first word. Empty if the command is not text.
     pub word: &'a str,

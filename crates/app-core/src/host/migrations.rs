@@ -27,7 +27,6 @@ use crate::state::{
 
 /// How far the migrations of a host have come.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct MigrationProgress {
     /// Number of batches that were converted so far.
     pub batches: u64,

@@ -25,8 +25,8 @@ pub(super) struct PendingCommand {
     pub(super) visitor: Option<Arc<Visitor>>,
     /// The bytes that the application parses.
     pub(super) command: Vec<u8>,
-    /// `None` if the slot came without deadlines. Checkpoints contain it behind all commands, because their
-    /// first form has no place for it.
+    /// `None` for a command without limits on its waits, such as a further one. Checkpoints contain it behind
+    /// all commands.
     pub(super) times: Option<Times>,
     /// Checkpoints need not contain it: a command that waits has begun, so it is allowed.
     pub(super) allowed: Allowed,
@@ -97,8 +97,7 @@ impl PendingCommand {
     }
 }
 
-/// Only the commands of clients wait. Each is stored as the host got it, so one without a visitor has the
-/// bytes of earlier releases.
+/// Only the commands of clients wait. Each is stored as the host got it.
 impl BorshSerialize for PendingCommand {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
         let joined = self.visitor.as_ref().map(|visitor| visitor.before(&self.command));

@@ -26,26 +26,20 @@ use std::sync::Arc;
 use smr_uds::{Resume, Suspension, WokenBy};
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use super::activity::{Activity, CommandResult, Computing, May};
+use super::activity::{Activity, Computing, May};
 use super::meter::Meter;
 use super::migrations::{Dormant, Migrated};
 use super::pending::{Allowed, PendingCommand, TIMERS_POSITION};
-use super::recent::Recent;
 use super::shared_list::SharedList;
 use super::streams::pushes;
 use super::swap::Exported;
-use super::tentative::SlotMode;
 use super::tentative::end::{Ending, SlotEnd};
+use super::tentative::{SlotMode, Supervision};
 use super::times::Times;
-use super::{
-    CommandOutcome, Correction, HostConfig, HostError, HostEvent, Rulings, SlotRules, SlotWork, Strategy,
-    WhichCommand,
-};
+use super::{CommandOutcome, HostConfig, HostError, HostEvent, SlotRules, SlotWork, Strategy};
 use crate::application::Place;
-use crate::behaviour::Behaviour;
 use crate::state::{Chunk, Journal, Stored};
-use crate::timers::Pauses;
-use crate::writes::last;
+use crate::timers::{Pauses, TimerRules};
 use open::{OpenSlot, Part};
 
 /// Operations in their order, from the call until their report.
@@ -96,11 +90,6 @@ pub(super) struct ExecutionQueue {
     waiting_at_end: SharedList<Arc<PendingCommand>>,
     /// Snapshots that have not been dropped yet.
     cuts: u32,
-    /// What commands did in the last slots.
-    recent: Recent,
-    /// Whether replicas compare that, from release 0.2.0 on. Then their schedules may differ, as
-    /// long as the results are equal, and a checkpoint does not cover them.
-    pub(super) compares: bool,
     /// Whether the host executes an action. This keeps admissions and reports in order, without a locked
     /// mutex during them.
     acting: bool,
@@ -140,8 +129,6 @@ impl ExecutionQueue {
             ends: VecDeque::new(),
             waiting_at_end: SharedList::new(),
             cuts: 0,
-            recent: Recent::default(),
-            compares: false,
             acting: false,
             meter: None,
             has_streams: false,
@@ -152,14 +139,15 @@ impl ExecutionQueue {
     }
 
     /// Appends the commands of the next slot.
-    pub(super) fn execute(&mut self, work: SlotWork, mut rules: SlotRules) -> Result<(), HostError> {
+    pub(super) fn execute(&mut self, mut work: SlotWork) -> Result<(), HostError> {
         let expected = self.next_slot.ok_or(HostError::NoState)?;
         if work.slot != expected {
             return Err(HostError::NotNext { slot: work.slot, expected });
         }
+        let rules = &mut work.rules;
         let reverses = rules.reverses.take();
         let hints = (rules.timers.is_state_full, Pauses::new(&rules.supervision.paused));
-        self.give(Operation::Execute(work, rules))?;
+        self.give(Operation::Execute(work))?;
         (self.is_state_full, self.pauses) = hints;
         if let Some(first) = reverses {
             self.waiting.push_back(Operation::Reverse(expected, first));
@@ -184,7 +172,6 @@ impl ExecutionQueue {
         self.entering.clear();
         self.open.clear();
         self.carried.clear();
-        self.recent.clear();
         self.ends.clear();
         self.is_state_full = false;
         self.pauses = Pauses::default();
@@ -192,9 +179,9 @@ impl ExecutionQueue {
         self.waiting.push_back(Operation::Restore(slot, chunks));
     }
 
-    /// The command of `ticket`, which begins from the top, with the agreed time and the rule for numbers of
-    /// its block. `None` if a restore has dropped it.
-    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp, Behaviour)> {
+    /// The command of `ticket`, which begins from the top, with the agreed time of its block. `None` if a
+    /// restore has dropped it.
+    pub(super) fn begins(&mut self, ticket: Ticket) -> Option<(Arc<Activity>, Timestamp)> {
         let restores = self.restores;
         let running = self.running.get_mut(&ticket).filter(|running| running.restores == restores)?;
         let block = running.block.expect("what runs is in a block");
@@ -204,13 +191,12 @@ impl ExecutionQueue {
         let known = running.activity.take().filter(|activity| activity.block() == block);
         let pending = &running.pending;
         let new = || {
-            let activity =
-                Activity::new(block, Arc::clone(pending), open.may(&pending.place), open.behaviour);
+            let activity = Activity::new(block, Arc::clone(pending), open.may(&pending.place));
             self.meter.iter().for_each(|meter| activity.note_start(&**meter));
             activity
         };
         let activity = Arc::clone(running.activity.insert(known.unwrap_or_else(new)));
-        Some((activity, open.time, open.behaviour))
+        Some((activity, open.time))
     }
 
     /// Whether a command of an earlier slot must not rerun in its block. The log has checked the others.
@@ -231,8 +217,7 @@ impl ExecutionQueue {
         self.joins(parent);
         let open = self.block_of(parent).map(|index| &mut self.open[index]);
         let may = open.as_ref().map_or(May::NotBegin, |open| open.may(&pending.place));
-        let behaviour = open.as_ref().map_or(Behaviour::LATEST, |open| open.behaviour);
-        let activity = Activity::new(block, Arc::new(pending), may, behaviour);
+        let activity = Activity::new(block, Arc::new(pending), may);
         if let Some(open) = open {
             open.activities.push(Arc::clone(&activity));
         }
@@ -244,27 +229,6 @@ impl ExecutionQueue {
         let running = self.running.values().filter_map(|running| running.activity.as_ref());
         let open = self.open.iter().flat_map(|open| &open.activities);
         running.chain(open).filter_map(|activity| Some(activity.computing(operations(activity)?))).collect()
-    }
-
-    /// What a command did in the block of `slot`, if that slot was reported lately.
-    pub(super) fn result(&mut self, slot: Slot, which: &WhichCommand) -> Option<CommandResult> {
-        match which {
-            WhichCommand::Nth(index) => self.recent.of(slot).nth(*index),
-            WhichCommand::At(place) => self.recent.at(slot, place).cloned(),
-        }
-    }
-
-    /// The value that a command last wrote to the entry of `correction`.
-    pub(super) fn own_write(
-        &mut self,
-        Correction { block, place, table, key, .. }: &Correction,
-    ) -> Option<Option<Vec<u8>>> {
-        if let Some(result) = self.recent.at(*block, place) {
-            return last(&result.writes, table, key);
-        }
-        let running =
-            self.activities().find(|activity| activity.block() == *block && activity.place() == place);
-        last(&running?.writes().all(), table, key)
     }
 
     /// The commands that run, and those that ended or were spawned in open slots.
@@ -303,7 +267,7 @@ impl ExecutionQueue {
             let activity = running.activity.take().filter(|_| !matches!(part, Part::Inner));
             let index = self.place_of(slot);
             if let Some(activity) = activity {
-                outcome = activity.conclude(outcome, self.open[index].behaviour);
+                outcome = activity.conclude(outcome);
                 activity.note_outcome(&outcome);
                 self.meter.iter().for_each(|meter| activity.report(&**meter, &outcome));
                 self.open[index].activities.push(activity);
@@ -397,12 +361,11 @@ impl ExecutionQueue {
                     } else {
                         Vec::new()
                     };
-                    if slot.keeps_results {
-                        slot.sort_activities();
-                        self.recent.add(slot.slot, &slot.activities);
+                    slot.sort_activities();
+                    if let Some(meter) = &self.meter {
+                        meter.completed(&mut slot.activities.iter().map(|activity| activity.result()));
                     }
-                    let results = slot.activities.iter().map(|activity| activity.hash()).collect();
-                    Act::Report(slot.report(results, pushes))
+                    Act::Report(slot.report(pushes))
                 });
             }
             if !self.entering.is_empty() {
@@ -416,13 +379,13 @@ impl ExecutionQueue {
             if !reverses && self.open.back().is_some_and(|open| open.awaited_end.is_some()) {
                 return self.come_to_end();
             }
-            let Operation::Execute(_, rules) = self.waiting.front()? else { return self.come_to_rest() };
+            let Operation::Execute(work) = self.waiting.front()? else { return self.come_to_rest() };
             let rests = matches!(self.rest, Rest::Suspended(_)) && self.busy == 0;
-            if rules.supervision.mode == SlotMode::Tentative && !rests {
+            if work.rules.supervision.mode == SlotMode::Tentative && !rests {
                 return self.suspend();
             }
-            if let Some(Operation::Execute(work, rules)) = self.waiting.pop_front() {
-                self.begin(work, rules);
+            if let Some(Operation::Execute(work)) = self.waiting.pop_front() {
+                self.begin(work);
             }
         }
     }
@@ -459,9 +422,8 @@ impl ExecutionQueue {
         match self.waiting.pop_front()? {
             Operation::Execute(..) => unreachable!("slots start without a pause"),
             Operation::Checkpoint(slot, strategy) => {
-                let trace = if self.compares { 0 } else { suspension.trace };
                 let dormant = self.dormant.as_ref().map(|dormant| Box::new(dormant.stored.clone()));
-                Some(Act::Checkpoint { slot, strategy, trace, waiting, restores, dormant })
+                Some(Act::Checkpoint { slot, strategy, waiting, restores, dormant })
             }
             Operation::Export(to) => Some(Act::Export { waiting, restores, to }),
             Operation::Restore(slot, chunks) => Some(Act::Restore { slot, chunks, restores }),
@@ -502,25 +464,19 @@ impl ExecutionQueue {
         Ok(())
     }
 
-    fn begin(&mut self, work: SlotWork, mut rules: SlotRules) {
-        let mode = rules.supervision.mode;
+    fn begin(&mut self, work: SlotWork) {
+        let mode = work.rules.supervision.mode;
         let is_tentative = mode == SlotMode::Tentative;
-        let coverage = self.coverage(&rules);
-        let skips = mode == SlotMode::Idle || self.stays_dormant(&work, &rules);
-        let SlotWork { slot, time, seed, commands, timers, fill, rulings } = work;
-        let Rulings { stops, corrections, deadlines, readers } = rulings;
-        let (behaviour, over_limit) = (rules.behaviour(), std::mem::take(&mut rules.over_limit));
-        self.compares = deadlines.is_some() || mode != SlotMode::Final;
-        let times = |position| {
-            deadlines.as_ref().map(|all| Times { decided: time, deadline: all.get(&position).copied() })
-        };
+        let coverage = self.coverage(&work.rules);
+        let skips = mode == SlotMode::Idle || self.stays_dormant(&work);
+        let SlotWork { slot, time, seed, commands, timers, fill, rules } = work;
+        let SlotRules { stops, deadlines, readers, over_limit, timers: timer_rules, supervision, .. } = rules;
+        let times = |position| Some(Times { decided: time, deadline: deadlines.get(&position).copied() });
         let place = |position| Place { slot, position, path: Vec::new(), history: seed };
-        let reply_bytes_max = self.slot_reply_bytes_max.into();
-        let limits = (stops, deadlines.is_some());
-        let mut open = OpenSlot::new(slot, time, commands.len(), reply_bytes_max, limits, behaviour);
-        open.keeps_results = !is_tentative || rules.is_replay;
+        let mut open = OpenSlot::new(slot, time, commands.len(), self.slot_reply_bytes_max.into(), stops);
+        open.is_replay = rules.is_replay;
         open.awaited_end = is_tentative.then_some(coverage);
-        open.paused.extend(rules.supervision.paused.iter().map(|(scope, _)| scope.clone()));
+        open.paused.extend(supervision.paused.iter().map(|(scope, _)| scope.clone()));
         self.open.push_back(open);
         if skips {
             // The commands of earlier final slots may still need the marker.
@@ -537,26 +493,20 @@ impl ExecutionQueue {
         if matches!(self.rest, Rest::Suspended(_)) {
             self.entering.push_back(Entry::Resume);
         }
-        let own = |position| {
-            let (place, times) = (place(position), times(position));
-            Arc::new(PendingCommand { times, ..PendingCommand::child(place, NOBODY, Vec::new()) })
-        };
         let allowed = |position| match (readers.contains(&position), over_limit.contains(&position)) {
             (true, _) => Allowed::Reading,
             (false, true) => Allowed::ReadingOrFreeing,
             (false, false) => Allowed::All,
         };
-        if rules.timers.set_back_ms().is_some() {
+        if timer_rules.set_back_ms().is_some() {
             self.expire_waiting(time);
         }
         // First, as on a replica that did not restore and recalls them.
         let carried = std::mem::take(&mut self.carried);
         self.entering.extend(carried.into_iter().map(|pending| Entry::Command(pending, Part::Late)));
-        if !corrections.is_empty() {
-            self.entering.push_back(Entry::Corrections(own(u32::MAX - 1), corrections.into()));
-        }
         if timers {
-            self.entering.push_back(Entry::Timers(own(TIMERS_POSITION), Arc::new(rules)));
+            let own = Arc::new(PendingCommand::child(place(TIMERS_POSITION), NOBODY, Vec::new()));
+            self.entering.push_back(Entry::Timers(own, Arc::new((timer_rules, supervision))));
         }
         for (position, command) in commands.into_iter().enumerate() {
             let index = u32::try_from(position).expect("a batch has fewer commands");
@@ -579,7 +529,7 @@ impl ExecutionQueue {
 
     fn enter(&mut self) -> Entered {
         match self.entering.front() {
-            Some(Entry::Command(..) | Entry::Timers(..) | Entry::Corrections(..)) if self.is_crowded() => {
+            Some(Entry::Command(..) | Entry::Timers(..)) if self.is_crowded() => {
                 return Entered::Crowded;
             }
             _ => {}
@@ -602,10 +552,6 @@ impl ExecutionQueue {
                     self.ticket(pending, part);
                 }
                 Entered::Act(Act::Admit { tickets: first..self.tickets })
-            }
-            Some(Entry::Corrections(pending, corrections)) => {
-                let ticket = self.ticket(pending, Part::Inner);
-                Entered::Act(Act::Correct { ticket, corrections })
             }
             Some(Entry::Timers(pending, rules)) => {
                 Entered::Act(Act::Timers { ticket: self.ticket(pending, Part::Inner), rules })
@@ -680,9 +626,7 @@ pub(super) enum Act {
     Admit { tickets: Range<u64> },
     /// Admit a task that starts the due delayed commands, and call [`ExecutionQueue::ended`] when it has
     /// ended.
-    Timers { ticket: Ticket, rules: Arc<SlotRules> },
-    /// Admit a task that makes these entries equal on all replicas.
-    Correct { ticket: Ticket, corrections: Arc<[Correction]> },
+    Timers { ticket: Ticket, rules: Arc<(TimerRules, Supervision)> },
     /// Admit a fill marker, which ends the round.
     Fill,
     /// Suspend the scheduler, and call [`ExecutionQueue::suspended`].
@@ -697,7 +641,6 @@ pub(super) enum Act {
     Checkpoint {
         slot: Slot,
         strategy: Strategy,
-        trace: u64,
         waiting: Vec<Arc<PendingCommand>>,
         restores: u64,
         /// The application's state, if it is not that of its containers.
@@ -722,7 +665,7 @@ pub(super) struct Ticket(pub(super) u64);
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all operations are slots")]
 enum Operation {
-    Execute(SlotWork, SlotRules),
+    Execute(SlotWork),
     Checkpoint(Slot, Strategy),
     Export(Exported),
     Restore(Slot, Vec<Chunk>),
@@ -735,8 +678,7 @@ enum Entry {
     Journals(Journal),
     Resume,
     Command(Arc<PendingCommand>, Part),
-    Timers(Arc<PendingCommand>, Arc<SlotRules>),
-    Corrections(Arc<PendingCommand>, Arc<[Correction]>),
+    Timers(Arc<PendingCommand>, Arc<(TimerRules, Supervision)>),
     Fill,
 }
 

@@ -3,26 +3,21 @@
 //!
 //! ```text
 //!   first_to_reverse (next program) --> reverse (current program) --> check_reversed (next program)
-//!                  \---none---------------------------------------------> rehearse (next program)
+//!                  \---none---------------------------------------------> migrate, examine (next program)
 //! ```
 //!
 //! A second process [migrates](Rehearsal::migrate) too, and the results are [compared](compare).
 //! Each error is a reason for the operator.
 
-#[doc(hidden)]
 pub mod driver;
 
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
 pub use super::report::{Report, StrandedTimers, UnknownField, not_taken};
-use super::{
-    AnyHost, CommandFault, CommandOutcome, HostEvent, HostState, JsonNumbers, Rulings, SlotRules, SlotWork,
-    Strategy,
-};
+use super::{AnyHost, CommandFault, CommandOutcome, HostEvent, HostState, SlotRules, SlotWork, Strategy};
 use crate::application::Application;
 use crate::application::declared::Origin;
-use crate::behaviour::Behaviour;
 use crate::state::{Chunk, MigrationReport, Section};
 
 /// A host whose commands run.
@@ -42,9 +37,9 @@ pub trait Driven {
     }
 }
 
-/// A copy of the state, and the circumstances of its next slot.
+/// The steps of a release on a copy of the state, with the circumstances of its next slot.
 #[derive(Clone, Debug)]
-pub struct StateCopy {
+pub struct Rehearsal {
     /// The last slot that it includes.
     pub slot: Slot,
     /// The chunks of a host and its application.
@@ -53,50 +48,34 @@ pub struct StateCopy {
     pub time: Timestamp,
     /// As [`SlotWork::seed`].
     pub seed: Digest,
-    /// As [`SlotRules::json_numbers`].
-    pub json_numbers: JsonNumbers,
-}
-
-/// The steps of a release on a copy, under the behaviour of its service.
-#[derive(Clone, Debug)]
-pub struct Rehearsal {
-    /// The state with which each step begins.
-    pub copy: StateCopy,
-    behaviour: Behaviour,
 }
 
 impl Rehearsal {
-    /// `behaviour` overrides [`StateCopy::json_numbers`].
-    #[must_use]
-    pub fn new(copy: StateCopy, behaviour: Behaviour) -> Rehearsal {
-        Rehearsal { copy, behaviour }
-    }
-
     /// All steps in one process. Returns the chunks with which the next program begins. Both hosts need a
     /// restore afterwards.
     ///
     /// # Errors
     /// The release is refused.
     pub fn whole(mut self, current: &mut dyn Driven, next: &mut dyn Driven) -> Result<Vec<Chunk>, String> {
-        if let Some(first) = first_to_reverse(next.host(), &self.copy.chunks)? {
+        if let Some(first) = first_to_reverse(next.host(), &self.chunks)? {
             let reversed = self.reverse(current, &first)?;
-            check_reversed(next.host(), &self.copy.chunks, &reversed)?;
-            self.copy.chunks = reversed;
+            check_reversed(next.host(), &self.chunks, &reversed)?;
+            self.chunks = reversed;
         }
         self.migrate(next)?;
         self.examine(next)?.check()?;
-        Ok(self.copy.chunks)
+        Ok(self.chunks)
     }
 
     /// Whether the program converts rows when it migrates the copy, or `reverses` a migration.
     pub fn converts(&self, host: &dyn AnyHost, reverses: Option<&str>) -> bool {
-        host.containers().is_some_and(|state| state.converts(of_application(&self.copy.chunks), reverses))
+        host.containers().is_some_and(|state| state.converts(of_application(&self.chunks), reverses))
     }
 
-    /// Whether the state has an agreed time for its migrations. Those of earlier releases have none.
+    /// Whether the state has an agreed time for its migrations.
     #[must_use]
     pub fn has_time(&self) -> bool {
-        HostState::read(&self.copy.chunks).is_ok_and(|(state, _)| state.time().is_some())
+        HostState::read(&self.chunks).is_ok_and(|(state, _)| state.time().is_some())
     }
 
     /// Restores the copy, and runs the migrations that it lacks.
@@ -104,7 +83,7 @@ impl Rehearsal {
     /// # Errors
     /// The program cannot start with this state.
     pub fn migrate(&self, driven: &mut dyn Driven) -> Result<(), String> {
-        driven.host().restore(self.copy.slot, self.copy.chunks.clone());
+        driven.host().restore(self.slot, self.chunks.clone());
         loop {
             if let Some(HostEvent::Restored { slot, result }) = driven.event()? {
                 let unreadable = |why| format!("it cannot read the state after slot {slot}: {why}");
@@ -120,9 +99,9 @@ impl Rehearsal {
     /// One of them has no reverse, or fails.
     pub fn reverse(&self, current: &mut dyn Driven, first: &str) -> Result<Vec<Chunk>, String> {
         self.migrate(current)?;
-        let (slot, mut rules) = (self.copy.slot.next(), SlotRules::of(self.behaviour));
-        rules.reverses = Some(first.into());
-        current.host().execute_under(self.copy.work(slot), rules).map_err(|error| error.to_string())?;
+        let (slot, rules) =
+            (self.slot.next(), SlotRules { reverses: Some(first.into()), ..SlotRules::default() });
+        current.host().execute(SlotWork { rules, ..self.work(slot) }).map_err(|error| error.to_string())?;
         current.host().checkpoint(slot, Strategy::Rolling).map_err(|error| error.to_string())?;
         loop {
             match current.event()? {
@@ -146,30 +125,29 @@ impl Rehearsal {
     /// The program cannot continue with this state.
     pub fn examine(&self, next: &mut dyn Driven) -> Result<Report, String> {
         let migrated = Report { migrations: migrations(next.host()), ..Report::default() };
-        let read = next.host().read_all(&self.copy.chunks, &|count| next.on_read(count));
+        let read = next.host().read_all(&self.chunks, &|count| next.on_read(count));
         // A misspelt conversion is the likely cause of a row that was not converted.
         let read = read.map_err(|why| match migrated.check_collections() {
             Ok(()) => why,
             Err(cause) => format!("{cause}. Besides, {why}"),
         })?;
-        // Such a service cannot park a timer.
-        if self.behaviour < Behaviour::V0_4_0 {
-            read.check_timers()?;
-        }
         let indexes = next.host().containers().map_or(Ok(Vec::new()), |state| {
-            state.examine_indexes(of_application(&self.copy.chunks), &|| next.on_read(0))
+            state.examine_indexes(of_application(&self.chunks), &|| next.on_read(0))
         })?;
         self.run_pending(next)?;
         Ok(Report { migrations: migrated.migrations, indexes, ..read })
     }
 
+    fn work(&self, slot: Slot) -> SlotWork {
+        let (time, seed, rules) = (self.time, self.seed, SlotRules::default());
+        SlotWork { slot, time, seed, commands: Vec::new(), timers: false, fill: true, rules }
+    }
+
     fn run_pending(&self, next: &mut dyn Driven) -> Result<(), String> {
-        let mut work = SlotWork { timers: true, ..self.copy.work(self.copy.slot.next()) };
+        let mut work = SlotWork { timers: true, ..self.work(self.slot.next()) };
         loop {
             let slot = work.slot;
-            next.host()
-                .execute_under(work, SlotRules::of(self.behaviour))
-                .map_err(|error| error.to_string())?;
+            next.host().execute(work).map_err(|error| error.to_string())?;
             match next.event()? {
                 Some(HostEvent::Executed { late, .. }) => {
                     return late.into_iter().try_for_each(|late| match late.outcome {
@@ -181,7 +159,7 @@ impl Rehearsal {
                     });
                 }
                 Some(other) => return Err(format!("the application reported {other:?}")),
-                None => work = self.copy.work(slot.next()),
+                None => work = self.work(slot.next()),
             }
         }
     }
@@ -211,28 +189,12 @@ pub fn compare(one: &[MigrationReport], other: &[MigrationReport]) -> Result<(),
     }
 }
 
-/// [`Rehearsal::whole`], under the first behaviour with the numbers of `copy`.
-///
-/// # Errors
-/// The release is refused.
-pub fn trial(current: &mut dyn Driven, next: &mut dyn Driven, copy: StateCopy) -> Result<Vec<Chunk>, String> {
-    copy.rehearsal().whole(current, next)
-}
-
 /// The oldest migration that the current program has to reverse, if `next` is an earlier version.
 ///
 /// # Errors
 /// The migrations of `next` contradict those that the state has recorded.
 pub fn first_to_reverse(next: &dyn AnyHost, chunks: &[Chunk]) -> Result<Option<String>, String> {
     next.containers().map_or(Ok(None), |state| state.first_to_reverse(of_application(chunks)))
-}
-
-/// [`Rehearsal::reverse`], under the first behaviour with the numbers of `copy`.
-///
-/// # Errors
-/// One of them has no reverse, or fails.
-pub fn reverse(current: &mut dyn Driven, copy: &StateCopy, first: &str) -> Result<Vec<Chunk>, String> {
-    copy.clone().rehearsal().reverse(current, first)
 }
 
 /// Checks that `next` is the earlier version that it seems to be.
@@ -250,38 +212,9 @@ pub fn check_reversed(next: &dyn AnyHost, current: &[Chunk], reversed: &[Chunk])
     }
 }
 
-/// Restores and migrates the copy, [examines](AnyHost::examine) it, and runs its waiting and due commands.
-///
-/// # Errors
-/// The program cannot continue with this state.
-pub fn rehearse(next: &mut dyn Driven, copy: &StateCopy) -> Result<(), String> {
-    let rehearsal = copy.clone().rehearsal();
-    rehearsal.migrate(next)?;
-    rehearsal.examine(next)?.check()
-}
-
 /// Empty if the chunks are no state of a host. The restore reports that.
 fn of_application(chunks: &[Chunk]) -> &[Chunk] {
     HostState::read(chunks).map(|(_, application)| application).unwrap_or_default()
-}
-
-impl StateCopy {
-    fn rehearsal(self) -> Rehearsal {
-        Rehearsal { behaviour: self.json_numbers.into(), copy: self }
-    }
-
-    fn work(&self, slot: Slot) -> SlotWork {
-        let StateCopy { time, seed, .. } = *self;
-        SlotWork {
-            slot,
-            time,
-            seed,
-            commands: Vec::new(),
-            timers: false,
-            fill: true,
-            rulings: Rulings::default(),
-        }
-    }
 }
 
 /// Fails at the first waiting command in `chunks` that `application` would refuse, and lists such timers.

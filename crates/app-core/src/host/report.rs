@@ -13,7 +13,6 @@ const UNKNOWN: &str = "which is in neither the state, the program nor an earlier
 /// The consequences of a release for the stored data.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Report {
     /// In the order in which they ran.
     pub migrations: Vec<MigrationReport>,
@@ -32,7 +31,6 @@ pub struct Report {
 
 /// A stored field that the type of its collection lacks.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct UnknownField {
     /// A table or a cell.
     pub collection: String,
@@ -46,7 +44,6 @@ pub struct UnknownField {
 
 /// The timers with one verb that the next program does not take.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StrandedTimers {
     /// The first word of their commands.
     pub verb: String,
@@ -107,7 +104,6 @@ impl Report {
     ///
     /// # Errors
     /// Its refusal, if too many verbs have such timers.
-    #[doc(hidden)]
     pub fn strand(&mut self, command: &[u8], why: &str) -> Result<(), String> {
         let verb = command.trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let (verb, all) = (String::from_utf8_lossy(verb), &mut self.stranded_timers);
@@ -129,7 +125,6 @@ impl Report {
 }
 
 /// The refusal of a pending command, which `kind` describes.
-#[doc(hidden)]
 #[must_use]
 pub fn not_taken(kind: &str, command: &[u8], why: &str) -> String {
     format!("it does not take the {kind} command {}: {why}", shown(command))

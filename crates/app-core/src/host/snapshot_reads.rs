@@ -19,7 +19,6 @@ use super::tentative::SlotEnd;
 use super::{CommandFault, CommandOutcome, Host, HostCommand, Meter};
 pub use crate::application::reading::{Abandoned, Reading};
 use crate::application::{Application, Context, Place, declared};
-use crate::behaviour::Behaviour;
 use crate::state::{State, Stored, Transaction};
 
 /// The part of a host that reads snapshots. None of its calls causes an event.
@@ -47,8 +46,6 @@ pub struct ReadPoint {
     pub time: Timestamp,
     /// The source of their random numbers.
     pub seed: Digest,
-    /// The rules of the service.
-    pub behaviour: Behaviour,
 }
 
 /// Any thread may poll it.
@@ -86,14 +83,13 @@ impl<A: Application> Readable for Host<A> {
         commands: Vec<HostCommand>,
         meter: Option<Arc<dyn Meter>>,
     ) -> Vec<Read> {
-        let ReadPoint { slot, time, seed, behaviour, .. } = *point;
+        let ReadPoint { slot, time, seed, .. } = *point;
         let source = Arc::new(Source {
             application: Arc::clone(&self.0.application),
             tables: point.end.as_ref().map_or_else(|| self.tables_at_rest(slot), SlotEnd::tables),
             meter,
             reply_bytes_max: self.0.config.reply_bytes_max,
             time,
-            behaviour,
         });
         let read = |(command, position)| -> Read {
             let place = Place { slot, position, path: Vec::new(), history: seed };
@@ -119,18 +115,17 @@ struct Source<A> {
     meter: Option<Arc<dyn Meter>>,
     reply_bytes_max: u32,
     time: Timestamp,
-    behaviour: Behaviour,
 }
 
 impl<A: Application> Source<A> {
     async fn read(self: Arc<Self>, pending: PendingCommand) -> ReadOutcome {
-        let reading = Arc::new(Reading { behaviour: self.behaviour, abandoned: OnceLock::new() });
+        let reading = Arc::new(Reading { abandoned: OnceLock::new() });
         let context = pending.context(self.time, reading.clone());
-        let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited, self.behaviour);
+        let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited);
         self.meter.iter().for_each(|meter| activity.note_start(&**meter));
         let outcome = caught(self.attempt(&context, &activity)).await;
         let outcome = reading.abandoned.get().copied().map_or(outcome, Err)?;
-        let outcome = activity.conclude(outcome, self.behaviour);
+        let outcome = activity.conclude(outcome);
         if let Some(meter) = &self.meter {
             activity.report(&**meter, &outcome);
             activity.report_failure(&**meter);

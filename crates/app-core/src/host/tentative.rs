@@ -1,5 +1,5 @@
-//! Slots that the log may still abort, from release 0.4.0 on. The host runs one at a time, and reports what
-//! replicas need to compare it, and to return to its end.
+//! Slots that the log may still abort. The host runs one at a time, and reports what replicas need to
+//! compare it, and to return to its end.
 
 pub(super) mod end;
 
@@ -13,7 +13,6 @@ pub use end::{RootHash, SlotEnd};
 
 /// How a host executes a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum SlotMode {
     /// Its outcomes are final, and its commands may overlap with those of other slots.
     #[default]

@@ -8,7 +8,7 @@ mod import;
 mod indexes;
 mod migrations;
 mod reads;
-mod rulings;
+mod rules;
 mod slots;
 mod snapshot_reads;
 mod snapshots;
@@ -16,7 +16,6 @@ mod tentative;
 mod timers;
 mod waits;
 
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, channel};
@@ -28,7 +27,6 @@ use smr_wire::ClientId;
 use smr_wire::web::{Identity, Visitor};
 
 use super::*;
-use crate::behaviour::Behaviour;
 use crate::state::{Cut, Section};
 
 /// A ledger with one lock for each of four accounts. `pay FROM AMOUNT` waits for a sufficient balance; other
@@ -128,7 +126,7 @@ impl Bench {
     }
 
     fn replies(&mut self, slot: u64, commands: &[&str]) -> Vec<String> {
-        self.host.execute_under(work(slot, commands), latest()).unwrap();
+        self.host.execute(work(slot, commands)).unwrap();
         let mut events = self.run();
         let Some(HostEvent::Executed { outcomes, .. }) = events.pop() else { panic!("not executed") };
         outcomes.into_iter().map(|outcome| outcome.map_or("waits".to_owned(), text)).collect()
@@ -142,7 +140,7 @@ fn collect() -> (EventSink, Receiver<HostEvent>) {
 }
 
 fn executed(slot: u64, outcomes: Vec<Option<CommandOutcome>>, late: Vec<LateOutcome>) -> HostEvent {
-    HostEvent::Executed { slot: Slot(slot), outcomes, late, results: vec![] }
+    HostEvent::Executed { slot: Slot(slot), outcomes, late, results: vec![], words: vec![] }
 }
 
 /// The events without the hashes of results.
@@ -153,11 +151,6 @@ fn plain(mut events: Vec<HostEvent>) -> Vec<HostEvent> {
         }
     }
     events
-}
-
-/// The rules of the latest release. [`AnyHost::execute`] has those of 0.2.0.
-pub(crate) fn latest() -> SlotRules {
-    SlotRules::of(Behaviour::LATEST)
 }
 
 fn work(slot: u64, commands: &[&str]) -> SlotWork {
@@ -172,7 +165,7 @@ fn work(slot: u64, commands: &[&str]) -> SlotWork {
         commands,
         timers: false,
         fill: false,
-        rulings: Rulings::default(),
+        rules: SlotRules::default(),
     }
 }
 
@@ -201,8 +194,19 @@ fn accounts(event: &HostEvent) -> (u64, [i64; 4]) {
 }
 
 fn nothing() -> Vec<Chunk> {
-    let kept = HostState::new(0, Vec::new(), &Timers::new(false));
+    let kept = HostState::new(Vec::new(), &Timers::new(false));
     [kept.header(), vec![Chunk::new(vec![0; 32])]].concat()
+}
+
+/// A state whose only entry has the mark of a value on which replicas differed.
+pub(crate) fn marked(table: &str, stripes: u32, key: &[u8]) -> Vec<Chunk> {
+    let (mut state, key) = (State::new(), key.to_vec());
+    let entries = state.table_in_stripes::<Vec<u8>, _>(table, stripes);
+    let scheduler = Scheduler::new(preset::sequential()).unwrap();
+    let mark = *b"\xffSMRCLOUD: replicas have different values here\xff";
+    scheduler.admit(async move { entries.insert(&key, &mark).await }, |_| {}).unwrap();
+    Seeded::new(1).run(&scheduler);
+    HostState::new(Vec::new(), &Timers::new(false)).before(&Section::flat(&state.cut().sections().unwrap()))
 }
 
 fn slot_of(event: &HostEvent) -> u64 {

@@ -2,6 +2,6 @@
 
 pub use crate::state::TIMER_COMMAND_BYTES_MAX;
 pub use crate::timers::{
-    DUE_MAX, HeldTimer, TIMER_NAME_BYTES_MAX, TIMERS_BYTES_MAX, TIMERS_MAX, TimerAction, TimerChange,
-    TimerRules, TimerSelection, TimerStateKind, TimerSummary,
+    DUE_MAX, HeldTimer, TIMER_NAME_BYTES_MAX, TIMERS_BYTES_MAX, TimerAction, TimerChange, TimerRules,
+    TimerSelection, TimerStateKind, TimerSummary,
 };

@@ -17,7 +17,7 @@ use super::CommandFault;
 /// The deadlines of a slot's commands in agreed time, by position. Other commands have none.
 pub type Deadlines = BTreeMap<u32, Timestamp>;
 
-/// The times of a command of a slot that came with [`Deadlines`].
+/// The times of a client's command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub(super) struct Times {
     /// The time of the slot that decided it.

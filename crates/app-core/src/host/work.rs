@@ -5,7 +5,7 @@ use smr_crypto::Digest;
 use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use super::rulings::Rulings;
+use super::rules::SlotRules;
 
 /// The commands of a decided slot.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -24,8 +24,8 @@ pub struct SlotWork {
     /// not wait for later slots. A replica orders one when
     /// [`Scheduler::is_starving`](smr_uds::Scheduler::is_starving) has held for a while.
     pub fill: bool,
-    /// What the log has decided about single commands.
-    pub rulings: Rulings,
+    /// What the log has decided besides the commands.
+    pub rules: SlotRules,
 }
 
 /// A command of a client.
@@ -93,8 +93,10 @@ pub enum CommandOutcome {
     Fault(CommandFault),
 }
 
-/// The reason why a command has no reply.
+/// The reason why a command has no reply. The digests in logs cover its encoding and its text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum CommandFault {
     /// The command panicked or violated a rule of the scheduler.
     #[error("the application failed at this command: {0}")]
@@ -118,17 +120,27 @@ pub enum CommandFault {
     /// The command computed for too long without an operation on a lock, or did millions of them.
     #[error("the application failed at this command: it computed without end, and was stopped")]
     Endless,
-    /// The command read an entry that an earlier command had written differently on the replicas.
+    /// The command read an entry that is marked, because the replicas once had different values for it.
     #[error("the application failed at this command: it read a value on which the replicas differ")]
     ReadsDiffering,
-    /// The replicas gave different replies.
-    #[error("the replicas gave different replies to this command; the command has had its effect")]
-    RepliesDiffer,
-    /// The command may write, but its client [may only read](Rulings::readers), or the state
-    /// [exceeds its limit](super::SlotRules::over_limit). It has had no effect.
+    /// The command may write, but its client [may only read](SlotRules::readers), or the state
+    /// [exceeds its limit](SlotRules::over_limit). It has had no effect.
     #[error("{}", smr_wire::client::READS_ONLY)]
-    ReadsOnly,
+    ReadsOnly = 6,
     /// The deadline of the command passed before it began, or while it waited. It has had no effect.
     #[error("{}", smr_wire::client::EXPIRED)]
     Expired,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CommandFault::{CrowdedOut, Endless, Expired, ReadsDiffering, ReadsOnly};
+
+    #[test]
+    fn faults_have_the_bytes_that_the_digests_in_logs_cover() {
+        assert_eq!(
+            smr_wire::encode(&[CrowdedOut, Endless, ReadsDiffering, ReadsOnly, Expired]),
+            [2, 3, 4, 6, 7]
+        );
+    }
 }

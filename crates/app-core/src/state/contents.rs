@@ -7,12 +7,10 @@ use super::stripes::DIFFERS;
 use super::{Chunk, head, is_index, stream_entry};
 
 /// Encoded values, by the name of their container and their encoded key.
-#[doc(hidden)]
 pub type Contents = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 
 /// The entries in the chunks of a [`super::State`], without indexes. `None` for other chunks, such as an own
 /// snapshot.
-#[doc(hidden)]
 #[must_use]
 pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
     let ((mut reader, pages), mut contents) = (PageReader::begin(chunks)?, Contents::new());
@@ -32,7 +30,6 @@ pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
 }
 
 /// Whether `value` marks an entry on which the replicas differed.
-#[doc(hidden)]
 #[must_use]
 pub fn is_differing(value: &[u8]) -> bool {
     value == DIFFERS
@@ -42,7 +39,6 @@ pub fn is_differing(value: &[u8]) -> bool {
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
 /// Reads the pages of a [`super::State`] one by one, so that the caller need not keep them.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct PageReader {
     /// The name of each container, and the number of its pages that are left.

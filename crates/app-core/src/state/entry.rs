@@ -124,8 +124,6 @@ impl<'a, V: Value> Entry<'a, V> {
     /// *seat = Some(ctx.caller().to_string());
     /// # "ok" }
     /// ```
-    ///
-    /// In a service that behaves by a version before 3, the wait has no limit.
     pub async fn wait_until(self, until: Timestamp) -> (Entry<'a, V>, bool) {
         self.wait_for(Some(until)).await
     }

@@ -28,7 +28,6 @@ use smr_wire::stream::{Answer, StreamError, Verb};
 use smr_wire::web::Allow;
 
 use super::stripes::Stripes;
-use crate::behaviour::Behaviour;
 pub(crate) use log::{Log, Room, bytes_of as event_bytes, event_key};
 pub use log::{is_event_key, stream_entry};
 
@@ -89,21 +88,11 @@ impl Shared {
     }
 
     /// Answers a client at the agreed time `now`, with about `room` bytes at most.
-    pub(crate) fn serve(
-        &self,
-        verb: Verb,
-        behaviour: Behaviour,
-        now: Timestamp,
-        room: usize,
-    ) -> Result<Answer, StreamError> {
+    pub(crate) fn serve(&self, verb: Verb, now: Timestamp, room: usize) -> Result<Answer, StreamError> {
         self.with(|log| match verb {
             Verb::Read(start) => log.read(start, room).map(Answer::Page),
             Verb::Consumers => Ok(Answer::Consumers(log.statuses(self.name()))),
-            Verb::Consumer(name, verb) if behaviour >= Behaviour::V0_4_0 => {
-                log.consume_tracked(&name, verb, now, room)
-            }
-            Verb::Consumer(name, verb) => log.consume(&name, verb, now, room),
-            _ => Err(unknown_verb()),
+            Verb::Consumer(name, verb) => log.consume_tracked(&name, verb, now, room),
         })
     }
 
@@ -177,8 +166,4 @@ impl Default for StreamOptions {
     fn default() -> StreamOptions {
         StreamOptions::new()
     }
-}
-
-fn unknown_verb() -> StreamError {
-    StreamError::Invalid("the service does not know this operation".to_owned())
 }

@@ -18,7 +18,7 @@ pub(super) struct TableHead {
 /// The first chunks of a state.
 pub(super) struct Head {
     pub(super) tables: Vec<TableHead>,
-    /// The migrations that have run. A state without any has the bytes of earlier releases.
+    /// The migrations that have run. An empty list takes no bytes.
     pub(super) record: Vec<String>,
     /// Number of its chunks.
     chunks: usize,

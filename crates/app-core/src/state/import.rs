@@ -37,7 +37,6 @@ const OPEN_MAX: usize = 32;
 const PAGE_MAX: usize = 200;
 
 /// Whether the container with this name belongs to imports.
-#[doc(hidden)]
 #[must_use]
 pub fn is_of_import(container: &str) -> bool {
     container.starts_with(PREFIX)

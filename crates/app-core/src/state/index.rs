@@ -118,7 +118,7 @@ impl State {
 fn typed<F: Key, K: Key, V: Value>(fields: impl Fn(K, V) -> Option<F> + Send + Sync + 'static) -> Fields {
     Box::new(move |key, value| {
         let (key, value) = K::from_key_bytes(key).zip(borsh::from_slice(value).ok()).ok_or(Reason::Types)?;
-        // A build has to name the row, and a correction must not fail.
+        // A build has to name the row.
         let encode = || fields(key, value).map(|fields| pair(&fields.key_bytes(), &[]));
         catch_unwind(AssertUnwindSafe(encode)).map_err(|_| Reason::Panicked)
     })

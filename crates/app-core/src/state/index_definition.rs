@@ -19,7 +19,6 @@ pub(super) type Fields = Box<dyn Fn(&[u8], &[u8]) -> Result<Option<Vec<u8>>, Rea
 const PREFIX: &str = "\0index";
 
 /// All that a state records of an index. One with another definition is another index.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IndexDefinition {
     /// The container of its rows.
@@ -74,7 +73,6 @@ impl fmt::Display for IndexDefinition {
 }
 
 /// Whether a container holds the entries of an index.
-#[doc(hidden)]
 #[must_use]
 pub fn is_index(container: &str) -> bool {
     container.starts_with(PREFIX)
@@ -87,7 +85,6 @@ pub(crate) fn shown_container(container: &Arc<str>) -> Arc<str> {
 }
 
 /// Why an index refuses a row or a query. Clients get the text, so it has no data of another row.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{index}{} {reason}", if *reason == Reason::Duplicate { "" } else { ":" })]
 pub struct IndexError {

@@ -121,15 +121,12 @@ impl fmt::Debug for Migration {
 }
 
 /// Converts a batch, in a task of the scheduler.
-#[doc(hidden)]
 pub type Converter = Arc<dyn Fn(Batch) -> Pin<Box<dyn Future<Output = Converted> + Send>> + Send + Sync>;
 
 /// The new encoded value of each entry of a batch. `None` removes the entry.
-#[doc(hidden)]
 pub type Converted = Result<Vec<Option<Vec<u8>>>, Unconverted>;
 
 /// Some entries of a container. All replicas make the same batches, unless these are online.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// Counts the batches of one migration.
@@ -143,7 +140,6 @@ pub struct Batch {
 }
 
 /// Why a batch was not converted.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Unconverted {
     /// `None` if no single entry is the cause.

@@ -16,7 +16,6 @@ use super::tree::Tree;
 
 /// Equal in all processes, if the migration is deterministic.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MigrationReport {
     /// Of the migration.
     pub name: String,
@@ -43,7 +42,6 @@ pub struct MigrationReport {
 /// What a migration does with its collection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum MigrationKind {
     /// [`Migration::convert`].
     Convert,

@@ -12,7 +12,6 @@ pub(crate) fn shown(bytes: &[u8]) -> String {
 }
 
 /// An entry as an error names it. The only entry of a cell has the empty key.
-#[doc(hidden)]
 #[must_use]
 pub fn entry_name(container: &str, key: &[u8]) -> String {
     if key.is_empty() { format!("`{container}`") } else { format!("key {} of `{container}`", shown(key)) }

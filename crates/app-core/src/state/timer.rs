@@ -22,7 +22,7 @@ pub struct Timer {
     pub command: Vec<u8>,
     /// Whether anything but its time keeps it from starting.
     pub state: TimerState,
-    /// The agreed time at which it was set. Timers of the list and of earlier releases have none.
+    /// The agreed time at which it was set. `None` if the state does not record it.
     pub(crate) set: Option<Timestamp>,
 }
 

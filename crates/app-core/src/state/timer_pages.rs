@@ -4,7 +4,7 @@
 //! ```text
 //!   by time:   due, 0, place of the command  -->  client, command
 //!              due, 1, name                  -->  client, command
-//!              due, 2 or 3, the same, 0, set -->  client, command      from release 0.4.0 on
+//!              due, 2 or 3, the same, 0, set -->  client, command      with the time at which it was set
 //!   by name:   name                          -->  due, 255 and set if it has that, queue if it is held
 //! ```
 //!

@@ -51,7 +51,7 @@ pub(crate) struct Transaction {
     access: Access,
     now: Timestamp,
     snapshot: Option<Arc<Stored>>,
-    /// The lock under which it draws from sequences. Without it, they behave as counters.
+    /// The lock under which it draws from sequences. A conversion has none: there they behave as counters.
     commits: Option<Arc<smr_uds::Mutex<()>>>,
     /// Only the task of the command uses it.
     progress: Mutex<Progress>,

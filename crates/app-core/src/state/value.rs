@@ -7,8 +7,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use super::differing::readable;
 use super::stripes::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use super::tree::Tree;
-use crate::behaviour::Behaviour;
-use crate::writes::{behaviour, note};
+use crate::writes::note;
 
 /// A type that containers can store. Equal values must have equal encodings. A write of a value
 /// without an encoding, such as NaN, ends the command with a fault.
@@ -34,13 +33,12 @@ pub(super) fn fits(value: &[u8]) -> bool {
 pub(super) const TOO_LONG: &str = "a value has more than VALUE_BYTES_MAX = 1 MiB bytes";
 
 /// Ends the command with a fault if the value cannot be stored. `None` if the write is dropped instead:
-/// during a panic, since dropping a guard must not panic again, and as releases before 0.4.0 did.
+/// during a panic, since dropping a guard must not panic again.
 pub(super) fn encode<V: Value>(table: &str, value: &V) -> Option<Vec<u8>> {
     match borsh::to_vec(value) {
         Ok(bytes) if fits(&bytes) => Some(bytes),
         _ if smr_uds::executor::is_panicking() => None,
         Ok(_) => panic!("{TOO_LONG}"),
-        Err(_) if behaviour() < Some(Behaviour::V0_4_0) => None,
         Err(error) => panic!("a value for `{table}` cannot be encoded: {error}"),
     }
 }

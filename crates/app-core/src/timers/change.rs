@@ -43,7 +43,6 @@ impl TimerChange {
 /// What happens to a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TimerAction {
     /// It is scheduled again, and keeps its time.
     Retry,
@@ -53,9 +52,11 @@ pub enum TimerAction {
     Park,
     /// The agreed time has gone back. Timers and leases from the wrong time keep their remaining delays, and
     /// waiting commands expire. It must be in the first slot with tasks after a checkpoint.
-    #[doc(hidden)]
     #[serde(skip)]
-    SetBack { by_ms: u64 },
+    SetBack {
+        /// How far it has gone back.
+        by_ms: u64,
+    },
 }
 
 impl TimerAction {
@@ -113,7 +114,6 @@ impl TimerSelection {
     Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TimerStateKind {
     /// [`TimerState::Parked`].
     Parked,

@@ -6,7 +6,6 @@ use crate::state::{QueueHead, TimerState};
 
 /// The timers of a host, for its status. It depends on timing while commands run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct TimerSummary {
     /// The number of timers that wait only for their time.
     pub scheduled: u64,
@@ -26,7 +25,6 @@ pub struct TimerSummary {
 
 /// A timer that waits or is parked.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct HeldTimer {
     /// The first word of its command.
     pub verb: String,

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use smr_wire::{ClientId, Timestamp};
 
-use super::DUE_MAX;
 use super::change::TimerChange;
 use super::restraints::{POSTPONED_MS, Pauses, Restraints};
 use super::summary::Hint;
 use super::sweep::{BATCH_COST, CHANGE_FACTOR, Sweep, read_cost};
+use super::{DUE_MAX, TimerRules};
 use crate::place::Place;
 use crate::state::{Journal, KeyedTimer, QueueHead, Timer, TimerCursor, TimerPages, TimerState};
 
@@ -40,11 +40,11 @@ impl Table {
     pub(super) fn take_due(
         &mut self,
         now: Timestamp,
-        budget: Option<u16>,
+        budget: u16,
         mut restraints: Restraints<'_>,
         has_room: HasRoom<'_>,
     ) -> Vec<KeyedTimer> {
-        let allowances = self.pages.held.allowances();
+        let (allowances, is_limited) = (self.pages.held.allowances(), budget != TimerRules::UNLIMITED);
         let (mut taken, mut verbs) = (Vec::new(), BTreeMap::<String, u32>::new());
         // Without it, room for one event would start all the timers that wait.
         let mut claimed = BTreeMap::<String, u64>::new();
@@ -75,7 +75,7 @@ impl Table {
             let verb = next.timer.verb().into_owned();
             let allowance = allowances.get(&verb).copied().unwrap_or(ALLOWANCE_MIN);
             let used = verbs.entry(verb).or_default();
-            let is_spent = budget.is_some_and(|budget| taken.len() >= budget.into() || *used >= allowance);
+            let is_spent = is_limited && (taken.len() >= budget.into() || *used >= allowance);
             if is_spent || taken.len() == DUE_MAX {
                 break;
             }
@@ -87,7 +87,7 @@ impl Table {
             next.timer.state = restraint.unwrap_or(next.timer.state);
             taken.push(next);
         }
-        if budget.is_some() {
+        if is_limited {
             self.pages.held.set_allowances(&next_allowances(allowances, verbs));
         }
         taken

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use smr_app::{AnyHost, Application, Host, HostCommand, HostConfig, HostEvent, Rulings, SlotWork};
+use smr_app::{AnyHost, Application, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork};
 use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
@@ -48,7 +48,7 @@ impl Service {
         let commands = commands.into_iter().map(|command| HostCommand { caller, command }).collect();
         let (slot, time, seed) = (Slot(self.given), Timestamp(self.given), Digest::default());
         let work =
-            SlotWork { slot, time, seed, commands, timers: false, fill: true, rulings: Rulings::default() };
+            SlotWork { slot, time, seed, commands, timers: false, fill: true, rules: SlotRules::default() };
         self.host.execute(work).expect("within the host's limits");
     }
 

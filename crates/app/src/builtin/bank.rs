@@ -18,15 +18,11 @@
 
 mod command;
 
-use crate::Behaviour;
 use crate::application::{Application, Context, RestoreError};
 use crate::state::{Counter, State, Table};
 use crate::text::write_word;
 use crate::usage::{Part, Usage};
 use command::{BadCommand, Command};
-
-/// Before release 0.4.0. Since then, only the service's `state_bytes_max` limits the accounts.
-const ACCOUNTS_MAX: u64 = 1 << 16;
 
 /// The built-in `bank`: named accounts with balances.
 #[derive(Debug)]
@@ -48,15 +44,12 @@ impl Default for Bank {
 }
 
 impl Bank {
-    async fn open(&self, ctx: &Context, name: &[u8]) -> Vec<u8> {
+    async fn open(&self, name: &[u8]) -> Vec<u8> {
         let mut account = self.accounts.lock(name).await;
         if account.is_some() {
             return b"exists".to_vec();
         }
-        let accounts_max = if ctx.behaviour() < Behaviour::V0_4_0 { ACCOUNTS_MAX } else { u64::MAX };
-        if self.opened.add_up_to(1, accounts_max).await.is_none() {
-            return BadCommand::Full.reply();
-        }
+        self.opened.add(1).await.expect("fewer than 2^64 accounts fit into memory");
         *account = Some(0);
         b"ok".to_vec()
     }
@@ -153,7 +146,7 @@ impl Application for Bank {
     async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
         match Command::parse(command) {
             Err(error) => error.reply(),
-            Ok(Command::Open { name }) => self.open(ctx, &name).await,
+            Ok(Command::Open { name }) => self.open(&name).await,
             Ok(Command::Deposit { name, amount }) => self.deposit(&name, amount).await,
             Ok(Command::Withdraw { name, amount }) => self.withdraw(&name, amount).await,
             Ok(Command::Transfer { from, to, amount }) => self.transfer(&from, &to, amount).await,

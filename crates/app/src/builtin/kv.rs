@@ -17,72 +17,54 @@
 //!
 //! Commands on different keys run concurrently. `scan`, `page` and `size` read the store at one moment.
 //!
-//! **Replies never change between releases.** A new program replays the log of an older one and must reach
-//! the same digests, which cover the replies. This includes the reply to `help`, and a `scan` that the host
-//! refuses for its length.
+//! **Replies are fixed.** A replay of a stored log must reach the same digests, which cover the replies. This
+//! includes the reply to `help`, and a `scan` that the host refuses for its length.
 
 mod command;
-mod portions;
 mod text_value;
 
-use smr_uds::Mutex;
 use smr_wire::ClientId;
 
-use crate::Behaviour;
-use crate::application::{Application, Context, RestoreError};
-use crate::state::{Entry, Load, State, Table};
+use crate::application::{Application, Context};
+use crate::state::{Entry, State, Table};
 use crate::text::{write_quoted, write_word};
 use crate::usage::{Part, Usage};
-use command::{BadCommand, Command};
-use portions::Portions;
+use command::Command;
 use text_value::Text;
 
 /// The built-in `kv`: an ordered key-value store.
 #[derive(Debug)]
 pub struct Kv {
     limits: Limits,
-    /// From this behaviour on, `store_bytes_max` does not apply.
-    unlimited_from: Option<Behaviour>,
-    portions: Portions,
     state: State,
     entries: Table<Vec<u8>, Text>,
-    /// Portions of `store_bytes_max` that no stripe has reserved. It follows from the entries, so no
-    /// checkpoint contains it. Every command locks it last.
-    free: Mutex<u64>,
 }
 
 impl Kv {
     /// An empty store with these limits.
     #[must_use]
     pub fn new(limits: Limits) -> Kv {
-        let portions = Portions::of(&limits);
         let mut state = State::new();
         let entries = state.table("entries");
-        Kv { limits, unlimited_from: None, portions, state, entries, free: Mutex::new(portions.all(&limits)) }
+        Kv { limits, state, entries }
     }
 
-    /// From release 0.4.0 on, only the service's `state_bytes_max` limits the size of this store.
-    pub(super) fn limited_by_service(self) -> Kv {
-        Kv { unlimited_from: Some(Behaviour::V0_4_0), ..self }
-    }
-
-    async fn apply(&self, ctx: &Context, command: Command<'_>) -> Vec<u8> {
+    async fn apply(&self, command: Command<'_>) -> Vec<u8> {
         match command {
             Command::Get { key } => self.entries.get(&key).await.map_or_else(none, |Text(value)| value),
-            Command::Put { key, value } => self.put(ctx, self.entries.lock(&key).await, &key, value).await,
+            Command::Put { key, value } => put(self.entries.lock(&key).await, value),
             Command::Delete { key } => {
                 let mut entry = self.entries.lock(&key).await;
                 if entry.stored_bytes().is_none() {
                     return none();
                 }
-                self.take(ctx, entry.load().bytes, bytes_without(&entry, &key)).await;
                 entry.clear();
                 ok()
             }
             Command::Cas { key, expected, new } => {
                 let entry = self.entries.lock(&key).await;
                 if entry.stored() == expected.as_deref() {
-                    return self.put(ctx, entry, &key, new).await;
+                    return put(entry, new);
                 }
                 let mut reply = b"differs ".to_vec();
                 match entry.stored() {
@@ -96,15 +78,6 @@ impl Kv {
             Command::Size => self.entries.view().await.load().entries.to_string().into_bytes(),
             Command::Help => HELP.as_bytes().to_vec(),
         }
-    }
-
-    async fn put(&self, ctx: &Context, mut entry: Entry<'_, Text>, key: &[u8], value: &[u8]) -> Vec<u8> {
-        let after = bytes_without(&entry, key) + (key.len() + value.len()) as u64;
-        if !self.take(ctx, entry.load().bytes, after).await {
-            return BadCommand::StoreFull { bytes_max: self.limits.store_bytes_max }.reply();
-        }
-        entry.set(Text(value.to_vec()));
-        ok()
     }
 
     async fn scan(&self, start: &[u8], count: usize) -> Vec<u8> {
@@ -134,21 +107,6 @@ impl Kv {
         }
         reply
     }
-
-    /// Reserves the portions that a stripe needs to grow from `before` to `after` bytes, or frees those that
-    /// it no longer needs. Returns false if the store is full.
-    async fn take(&self, ctx: &Context, before: u64, after: u64) -> bool {
-        let (has, needs) = (self.portions.taken(before), self.portions.taken(after));
-        if has == needs || self.unlimited_from.is_some_and(|first| ctx.behaviour() >= first) {
-            return true;
-        }
-        let mut free = self.free.lock().await;
-        match (*free + has).checked_sub(needs) {
-            Some(left) => *free = left,
-            None => return false,
-        }
-        true
-    }
 }
 
 /// The last line of a `page` that leaves out further entries.
@@ -162,21 +120,18 @@ fn write_line(reply: &mut Vec<u8>, key: &[u8], value: &[u8], write: fn(&mut Vec<
     reply.push(b'\n');
 }
 
-/// Bytes of all entries in the stripe of this one, without this one.
-fn bytes_without(entry: &Entry<'_, Text>, key: &[u8]) -> u64 {
-    entry.load().bytes - entry.stored_bytes().map_or(0, |bytes| (key.len() + bytes) as u64)
+fn put(mut entry: Entry<'_, Text>, value: &[u8]) -> Vec<u8> {
+    entry.set(Text(value.to_vec()));
+    ok()
 }
 
-/// Limits of a store. They must be equal on all replicas.
+/// Limits of a store. They must be equal on all replicas. The service's `state_bytes_max` limits its size.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// Maximum bytes of a key.
     pub key_bytes_max: usize,
     /// Maximum bytes of a value. Keep it below the host's `reply_bytes_max`, or the value cannot be read.
     pub value_bytes_max: usize,
-    /// Maximum bytes of all keys and values. With short entries, memory is about 1.5 times as much. Each
-    /// stripe reserves portions of 1/4096, so a store may be full slightly earlier.
-    pub store_bytes_max: usize,
     /// Maximum lines of a `scan` or a `page`.
     pub scan_lines_max: usize,
     /// A `scan` ends after this many bytes; a `page` with several lines has at most as many. Minimum: the
@@ -190,7 +145,6 @@ impl Default for Limits {
         Limits {
             key_bytes_max: 1 << 10,
             value_bytes_max: 256 << 10,
-            store_bytes_max: 1 << 30,
             scan_lines_max: 10_000,
             scan_bytes_max: 256 << 10,
         }
@@ -198,10 +152,10 @@ impl Default for Limits {
 }
 
 impl Application for Kv {
-    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
+    async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
         // Parsing needs no lock, so it runs concurrently with other commands.
         match Command::parse(command, &self.limits) {
-            Ok(command) => self.apply(ctx, command).await,
+            Ok(command) => self.apply(command).await,
             Err(error) => error.reply(),
         }
     }
@@ -236,18 +190,7 @@ impl Application for Kv {
     fn state(&self) -> Option<&State> {
         Some(&self.state)
     }
-
-    fn restored(&self) -> Result<(), RestoreError> {
-        let view = self.entries.view_at_rest();
-        let taken: u64 = view.loads().map(|Load { bytes, .. }| self.portions.taken(bytes)).sum();
-        let free = self.portions.all(&self.limits).checked_sub(taken).or(self.unlimited_from.map(|_| 0));
-        let free = free.ok_or_else(|| RestoreError::new(TOO_LARGE))?;
-        self.free.at_rest(|old| *old = free).expect("no command runs meanwhile, and none leaks its guard");
-        Ok(())
-    }
 }
-
-const TOO_LARGE: &str = "it holds more than the store's limits allow";
 
 /// The arguments of each verb.
 pub(super) const USAGES: &[Usage] = &[

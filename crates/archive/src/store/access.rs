@@ -92,11 +92,10 @@ fn read(path: &Path) -> Result<Credentials, Error> {
     let bad = |why: &str| Error::Access(format!("the credentials file {} {why}", path.display()));
     let bytes = files::read_secret(path, FILE_BYTES_MAX).map_err(|error| Error::Access(error.to_string()))?;
     let bytes = Zeroizing::new(bytes.ok_or_else(|| bad("does not exist"))?);
-    if bytes.contains(&0) {
-        return Err(bad("looks like UTF-16: save it as UTF-8"));
-    }
+    let text = smr_text::decode(&bytes).map_err(|why| bad(&format!("cannot be read: {why}")))?;
+    let text = Zeroizing::new(text.into_owned());
     let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
-    parse(&String::from_utf8_lossy(&bytes), &profile).ok_or_else(|| {
+    parse(&text, &profile).ok_or_else(|| {
         bad(&format!(
             "needs the lines aws_access_key_id = ... and aws_secret_access_key = ... in [{profile}]"
         ))
@@ -106,7 +105,7 @@ fn read(path: &Path) -> Result<Credentials, Error> {
 /// Reads Amazon's form with profiles, or the variables of a shell. A single profile may have any name.
 fn parse(text: &str, wanted: &str) -> Option<Credentials> {
     let (mut profiles, mut profile) = (BTreeMap::<&str, BTreeMap<String, &str>>::new(), "default");
-    let lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
+    let lines = text.split(['\r', '\n']).map(str::trim);
     for line in lines.filter(|line| !line.starts_with(['#', ';'])) {
         if let Some((name, _)) = line.strip_prefix('[').and_then(|line| line.split_once(']')) {
             profile = name.trim();
@@ -130,7 +129,7 @@ mod tests {
             "# a=b\nexport AWS_ACCESS_KEY_ID='k' # mine\nexport AWS_SECRET_ACCESS_KEY=\"s/+=\"",
             "[default]\naws_access_key_id=k\naws_secret_access_key=s/+=\n[other]\naws_access_key_id=x",
         ] {
-            let read = parse(text, "default").unwrap();
+            let read = parse(&smr_text::decode(text.as_bytes()).unwrap(), "default").unwrap();
             assert_eq!((read.key(), read.secret(), read.token()), ("k", "s/+=", None));
         }
         assert!(parse("[a]\naws_access_key_id=k\n[b]\naws_secret_access_key=s", "a").is_none());

@@ -42,8 +42,7 @@ impl CommandFile {
     pub fn parse(text: &str, fit: Fit) -> Result<CommandFile, String> {
         let mut file = CommandFile { lines: Vec::new(), verbs: Vec::new(), unknown: BTreeSet::new() };
         for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
-            // Files that were joined have a byte-order mark in the middle.
-            let line = line.trim_start_matches('\u{feff}').trim();
+            let line = smr_text::unmarked(line).trim();
             if !line.is_empty() && !line.starts_with('#') {
                 file.add(line, fit).map_err(|why| format!("line {number} {why}"))?;
             }

@@ -1,8 +1,7 @@
 //! Asks the URL of a service for its current addresses, while the client has no contact.
 //!
-//! The URL is an entry of [`Descriptor::endpoints`]. Clients up to release 0.3.0 take it for an address that
-//! does not answer. The answer is only a hint: each contact still has to show a certificate of the service
-//! key, and the known addresses stay.
+//! The URL is an entry of [`Descriptor::endpoints`]. The answer is only a hint: each contact still has to
+//! show a certificate of the service key, and the known addresses stay.
 
 use std::thread;
 use std::time::Duration;

@@ -19,7 +19,7 @@ use super::clock::Clock;
 use super::discovery::Discovery;
 use super::link::{Link, Said, Settings, What};
 use crate::config::Config;
-use crate::invocation::{ContactId, Effect, Event, Input, Invocation, Ticket};
+use crate::invocation::{ContactId, Effect, Event, Invocation, Ticket};
 use crate::outcome::{Certified, Failure, Proven, Route, Unknown};
 use crate::proof::ServiceProofs;
 use smr_transport::tls::{
@@ -35,12 +35,9 @@ const SAID_MAX: usize = 1024;
 
 type Done = oneshot::Sender<Result<(Proven, Route), Failure>>;
 
-type Asked = oneshot::Sender<Result<(), Failure>>;
-
 /// Orders of a [`super::Client`].
 pub(super) enum Mail {
     Call { header: Option<Box<KeyHeader>>, command: Vec<u8>, limit_ms: u64, accepts: Accepts, done: Done },
-    AskForKeys { limit_ms: u64, done: Asked },
     Again { unknown: Unknown, limit_ms: u64, accepts: Accepts, done: Done },
     Close { done: oneshot::Sender<()> },
     Listen(String, mpsc::Sender<Arc<Push>>),
@@ -58,8 +55,6 @@ pub(super) struct Engine {
     links_made: u64,
     /// Callers whose calls have not ended.
     callers: BTreeMap<Ticket, Done>,
-    /// The same for [`Mail::AskForKeys`].
-    askers: BTreeMap<Ticket, Asked>,
     tickets: u64,
     /// Subscriptions, each with the name of its stream.
     listeners: Vec<(String, mpsc::Sender<Arc<Push>>)>,
@@ -106,7 +101,6 @@ impl Engine {
             links: BTreeMap::new(),
             links_made: 0,
             callers: BTreeMap::new(),
-            askers: BTreeMap::new(),
             tickets: 0,
             listeners: Vec::new(),
             closers: Vec::new(),
@@ -117,7 +111,7 @@ impl Engine {
 
     /// Runs until the client is closed, or until all its clones are dropped.
     pub(super) async fn run(mut self, mut mailbox: mpsc::Receiver<Mail>) {
-        self.step(vec![Event::Contacts(self.book.contacts()).into(), Event::Start.into()]);
+        self.step(vec![Event::Contacts(self.book.contacts()), Event::Start]);
         while self.closers.is_empty() || !self.invocation.is_idle() {
             let pause = self.timer.map(|at| Duration::from_millis(at.0).saturating_sub(self.clock.now()));
             let mut events = Vec::new();
@@ -130,11 +124,11 @@ impl Engine {
                 Some(said) = self.said.1.recv() => self.hear(said, &mut events),
                 hints = self.discovery.answer() => {
                     self.book.suggest(hints);
-                    events.push(Event::Contacts(self.book.contacts()).into());
+                    events.push(Event::Contacts(self.book.contacts()));
                 }
                 () = sleep(pause) => {
                     self.timer = None;
-                    events.push(Event::Timer.into());
+                    events.push(Event::Timer);
                 }
             }
             // The last replies woke callers. Let them call again first, so that their commands share a
@@ -145,7 +139,7 @@ impl Engine {
         }
         mailbox.close();
         if !self.closers.is_empty() {
-            self.step(vec![Event::Close.into()]);
+            self.step(vec![Event::Close]);
             for link in std::mem::take(&mut self.links).into_values().filter(|link| link.is_connected) {
                 link.finish().await;
             }
@@ -163,7 +157,7 @@ impl Engine {
     }
 
     /// Adds the events that are ready, without waiting.
-    fn gather(&mut self, mailbox: &mut mpsc::Receiver<Mail>, events: &mut Vec<Input>) {
+    fn gather(&mut self, mailbox: &mut mpsc::Receiver<Mail>, events: &mut Vec<Event>) {
         while events.len() < EVENTS_MAX
             && let Ok(said) = self.said.1.try_recv()
         {
@@ -176,26 +170,25 @@ impl Engine {
         }
     }
 
-    fn receive(&mut self, mail: Mail, events: &mut Vec<Input>) {
+    fn receive(&mut self, mail: Mail, events: &mut Vec<Event>) {
         match mail {
             Mail::Close { done } => self.closers.push(done),
             refused if !self.closers.is_empty() => refuse(refused),
             Mail::Call { header, command, limit_ms, accepts, done } => {
-                events.push(Input::Call { ticket: self.ticket(done), header, command, limit_ms, accepts });
-            }
-            // It has no event of its own. `Start` makes the step in which it proceeds.
-            Mail::AskForKeys { limit_ms, done } => {
-                self.tickets += 1;
-                self.askers.insert(Ticket(self.tickets), done);
-                self.invocation.ask_for_keys(self.now(), Ticket(self.tickets), limit_ms);
-                events.push(Event::Start.into());
+                events.push(Event::CallWithin {
+                    ticket: self.ticket(done),
+                    header,
+                    command,
+                    limit_ms,
+                    accepts,
+                });
             }
             Mail::Listen(stream, listener) => {
                 self.listeners.retain(|(_, listener)| !listener.is_closed());
                 self.listeners.push((stream, listener));
             }
             Mail::Again { unknown, limit_ms, accepts, done } => {
-                events.push(Input::Again { ticket: self.ticket(done), unknown, limit_ms, accepts });
+                events.push(Event::AgainWithin { ticket: self.ticket(done), unknown, limit_ms, accepts });
             }
         }
     }
@@ -210,7 +203,7 @@ impl Engine {
         Ticket(self.tickets)
     }
 
-    fn hear(&mut self, said: Said, events: &mut Vec<Input>) {
+    fn hear(&mut self, said: Said, events: &mut Vec<Event>) {
         let contact = said.contact;
         if self.links.get(&contact).is_none_or(|link| link.id != said.link) {
             return;
@@ -218,28 +211,27 @@ impl Engine {
         match said.what {
             What::Frame(frame) => match *frame {
                 ContactFrame::Basic(FromContact::Addresses(now)) => {
-                    events
-                        .extend(self.book.hear(contact, now).into_iter().map(Event::Moved).map(Input::Event));
+                    events.extend(self.book.hear(contact, now).into_iter().map(Event::Moved));
                 }
-                frame => events.push(Input::Frame { contact, frame }),
+                frame => events.push(Event::Frame { contact, frame }),
             },
             What::RoundTrip(ms) => self.invocation.measured(self.now(), contact, ms),
-            What::ReadsDeadlines => events.push(Event::ReadsDeadlines(contact).into()),
-            What::Cosigns => events.push(Input::Cosigns(contact)),
-            What::KnowsChannel(channel) => events.push(Event::KnowsChannel { contact, channel }.into()),
+            What::ReadsDeadlines => events.push(Event::ReadsDeadlines(contact)),
+            What::Cosigns => events.push(Event::Cosigns(contact)),
+            What::KnowsChannel(channel) => events.push(Event::KnowsChannel { contact, channel }),
             What::Connected(certificate, key) => {
                 self.links.entry(contact).and_modify(|link| link.is_connected = true);
                 self.learn(contact, key, &certificate, events);
-                events.push(Event::Connected(contact, certificate.proof(&self.settings.accepts)).into());
+                events.push(Event::Connected(contact, certificate.proof(&self.settings.accepts)));
             }
             What::Certified(certificate, key) => self.learn(contact, key, &certificate, events),
             What::Estranged(why) if !self.discovery.may_help() => {
                 self.unlink(contact);
-                events.push(Event::Estranged { contact, why }.into());
+                events.push(Event::Estranged { contact, why });
             }
             What::Ended(why) | What::Estranged(why) => {
                 self.unlink(contact);
-                events.push(Event::Disconnected { contact, why }.into());
+                events.push(Event::Disconnected { contact, why });
             }
         }
     }
@@ -256,15 +248,15 @@ impl Engine {
         contact: ContactId,
         key: PublicKey,
         certificate: &EndpointCertificate,
-        events: &mut Vec<Input>,
+        events: &mut Vec<Event>,
     ) {
         if self.book.learn(contact, key, certificate) {
-            events.push(Event::Contacts(self.book.contacts()).into());
+            events.push(Event::Contacts(self.book.contacts()));
         }
     }
 
     /// Steps the invocation and carries out its effects, until no event is left.
-    fn step(&mut self, events: Vec<Input>) {
+    fn step(&mut self, events: Vec<Event>) {
         let mut events = events;
         while !events.is_empty() {
             let mut effects = Vec::new();
@@ -272,7 +264,7 @@ impl Engine {
             for (contact, _) in self.links.iter().filter(|(_, link)| link.has_received()) {
                 self.invocation.receives(clock, *contact);
             }
-            self.invocation.advance(clock, std::mem::take(&mut events), &mut effects);
+            self.invocation.step(clock, std::mem::take(&mut events), &mut effects);
             for effect in effects {
                 self.act(effect, &mut events);
             }
@@ -285,7 +277,7 @@ impl Engine {
         }
     }
 
-    fn act(&mut self, effect: Effect, events: &mut Vec<Input>) {
+    fn act(&mut self, effect: Effect, events: &mut Vec<Event>) {
         match effect {
             Effect::Connect(contact) => self.connect(contact, events),
             Effect::Disconnect(contact) => self.unlink(contact),
@@ -299,8 +291,6 @@ impl Engine {
                             self.invocation.take_routed(ticket).expect("every answer has one");
                         (Proven { outcome, slot, session, number, proof }, route)
                     }));
-                } else if let Some(done) = self.askers.remove(&ticket) {
-                    let _gone = done.send(result.map(drop));
                 }
             }
             Effect::Report(report) => {
@@ -309,10 +299,10 @@ impl Engine {
         }
     }
 
-    fn connect(&mut self, contact: ContactId, events: &mut Vec<Input>) {
+    fn connect(&mut self, contact: ContactId, events: &mut Vec<Event>) {
         let routes = self.book.routes(contact);
         if routes.is_empty() {
-            events.push(Event::Disconnected { contact, why: "no longer a contact".to_string() }.into());
+            events.push(Event::Disconnected { contact, why: "no longer a contact".to_string() });
             return;
         }
         self.links_made += 1;
@@ -321,13 +311,12 @@ impl Engine {
         self.links.insert(contact, link);
     }
 
-    fn send(&mut self, contact: ContactId, frame: ToContact, events: &mut Vec<Input>) {
+    fn send(&mut self, contact: ContactId, frame: ToContact, events: &mut Vec<Event>) {
         let frame = self.invocation.frame_for(contact, frame);
         if self.links.get(&contact).is_none_or(|link| !link.send(frame)) {
             self.links.remove(&contact);
-            events.push(
-                Event::Disconnected { contact, why: "the contact takes no more requests".to_string() }.into(),
-            );
+            events
+                .push(Event::Disconnected { contact, why: "the contact takes no more requests".to_string() });
         }
     }
 }
@@ -336,7 +325,7 @@ fn refuse(mail: Mail) {
     let (done, failure) = match mail {
         Mail::Call { done, .. } => (done, Failure::Closed),
         Mail::Again { unknown, done, .. } => (done, Failure::Unknown(Box::new(unknown))),
-        Mail::AskForKeys { .. } | Mail::Close { .. } | Mail::Listen(..) => return,
+        Mail::Close { .. } | Mail::Listen(..) => return,
     };
     // An error means that the caller has dropped the future.
     let _gone = done.send(Err(failure));

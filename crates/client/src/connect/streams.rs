@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_wire::delivery::{self, Backlog};
-use smr_wire::stream::{Answer, ConsumerVerb, Cursor, Lease, Push, Request, Start, StreamError, Verb};
+use smr_wire::stream::{Answer, Cursor, Lease, Push, Request, Start, StreamError, Verb};
 use smr_wire::{Slot, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
@@ -94,8 +94,7 @@ impl Client {
         Ok(self.request(&Request { stream: stream.to_owned(), verb }).await?.1)
     }
 
-    /// Performs one operation on the deliveries of a consumer. Returns `None` if the service has the rules of
-    /// a release before 0.4.0.
+    /// Performs one operation on the deliveries of a consumer.
     ///
     /// # Errors
     /// As [`Client::stream`].
@@ -104,20 +103,15 @@ impl Client {
         stream: &str,
         consumer: &str,
         verb: delivery::Verb,
-    ) -> Result<Option<delivery::Answer>, StreamFailure> {
-        if !self.follows_0_3(self.limit).await? {
-            return Ok(None);
-        }
-        let is_always_allowed = verb.only_reads();
+    ) -> Result<delivery::Answer, StreamFailure> {
         let request = delivery::Request { stream: stream.to_owned(), consumer: consumer.to_owned(), verb };
-        match self.call(request.command()).await.map(|certified| delivery::Answer::of(&certified.outcome)) {
-            Ok(Some(delivery::Answer::Refused(error))) => Err(error.into()),
-            Err(Failure::Forbidden { why }) if is_always_allowed && why != UNAVAILABLE => Ok(None),
-            answer => Ok(answer?),
+        match delivery::Answer::of(&self.call(request.command()).await?.outcome) {
+            Some(delivery::Answer::Refused(error)) => Err(error.into()),
+            answer => answer.ok_or(StreamError::NoSuchStream.into()),
         }
     }
 
-    /// Takes or renews the lease of a consumer. Only a service that counts attempts names a backlog.
+    /// Takes or renews the lease of a consumer.
     ///
     /// # Errors
     /// As [`Client::stream`].
@@ -127,17 +121,9 @@ impl Client {
         consumer: &str,
         worker: u64,
         lease_ms: u64,
-    ) -> Result<(Lease, Option<Backlog>), StreamFailure> {
-        match self.delivery(stream, consumer, delivery::Verb::Claim { worker, lease_ms }).await {
-            Ok(Some(delivery::Answer::Lease(lease, backlog))) => return Ok((lease, Some(backlog))),
-            Err(failure) if failure.may_pass() => return Err(failure),
-            // A full service forbids commands that it does not know.
-            Ok(_) | Err(StreamFailure::Call(Failure::Forbidden { .. })) => {}
-            Err(failure) => return Err(failure),
-        }
-        let claim = Verb::Consumer(consumer.to_owned(), ConsumerVerb::Claim { worker, lease_ms });
-        match self.stream(stream, claim).await? {
-            Answer::Lease(lease) => Ok((lease, None)),
+    ) -> Result<(Lease, Backlog), StreamFailure> {
+        match self.delivery(stream, consumer, delivery::Verb::Claim { worker, lease_ms }).await? {
+            delivery::Answer::Lease(lease, backlog) => Ok((lease, backlog)),
             _ => Err(StreamError::NoSuchStream.into()),
         }
     }
@@ -153,7 +139,7 @@ impl Client {
         after: u64,
     ) -> Result<(Vec<StreamEvent>, Cursor), StreamFailure> {
         match self.delivery(stream, consumer, delivery::Verb::Redeliveries { after }).await? {
-            Some(delivery::Answer::Redeliveries(events, cursor)) => Ok((
+            delivery::Answer::Redeliveries(events, cursor) => Ok((
                 events.into_iter().map(|(cursor, record)| StreamEvent { cursor, record }).collect(),
                 cursor,
             )),
@@ -162,10 +148,6 @@ impl Client {
     }
 
     async fn request(&self, request: &Request) -> Result<(Slot, Answer), StreamFailure> {
-        // An earlier release would give the bytes to the application.
-        if !self.follows_0_3(self.limit).await? {
-            return Err(StreamError::NoSuchStream.into());
-        }
         let certified = self.call(request.command()).await?;
         match Answer::of(&certified.outcome) {
             Answer::Refused(error) => Err(error.into()),

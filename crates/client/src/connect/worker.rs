@@ -57,8 +57,6 @@ struct Held {
     renewal: JoinSet<()>,
     /// The number of the last redelivery, while further ones may wait.
     redelivered: Option<u64>,
-    /// Whether the service counts attempts. Otherwise only this lease does.
-    is_counted: bool,
     /// Whether the next attempt may not be the first one at its event.
     may_repeat: bool,
     /// At the current event.
@@ -110,7 +108,7 @@ impl Worker {
                 biased;
                 _ = renewal.join_next() => self.held = None,
                 next = events.next() => match next {
-                    // After a restore or a correction, the cursor of the consumer still holds.
+                    // After a restore, the cursor of the consumer still holds.
                     Err(StreamFailure::Refused(StreamError::Diverged)) => self.held = None,
                     next => return next.inspect_err(|_| self.held = None),
                 },
@@ -129,7 +127,7 @@ impl Worker {
             let _ = timeout(self.pause(), self.lost()).await;
         }
         let mut held = self.held.take().ok_or(StreamError::LeaseLost)?;
-        if held.is_counted && held.may_repeat {
+        if held.may_repeat {
             held.failures = self.consumer.report(held.epoch, event, Report::Begins).await?;
         }
         Ok(self.held.insert(held).failures.clone())
@@ -149,11 +147,7 @@ impl Worker {
         let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
         let pause_ms = ms_of(pause).min(PAUSE_MS_MAX);
         let retry_at = Instant::now() + Duration::from_millis(pause_ms);
-        let failures = if held.is_counted {
-            self.consumer.report(held.epoch, event, Report::Failed { reason, pause_ms }).await?
-        } else {
-            Failures { count: held.failures.count.saturating_add(1), reason }
-        };
+        let failures = self.consumer.report(held.epoch, event, Report::Failed { reason, pause_ms }).await?;
         self.held = Some(Held { failures, retry_at, may_repeat: true, ..held });
         Ok(())
     }
@@ -220,13 +214,12 @@ impl Consumer {
         };
         let mut renewal = JoinSet::new();
         renewal.spawn(self.clone().renew(epoch));
-        let Backlog { has_redeliveries, pause_ms } = backlog.unwrap_or_default();
+        let Backlog { has_redeliveries, pause_ms } = backlog;
         Ok(Held {
             epoch,
             events: self.client.subscribe(&self.stream, Start::After(cursor)).await?,
             renewal,
             redelivered: has_redeliveries.then_some(0),
-            is_counted: backlog.is_some(),
             may_repeat: true,
             failures: Failures::default(),
             retry_at: Instant::now() + Duration::from_millis(pause_ms.min(PAUSE_MS_MAX)),
@@ -242,7 +235,7 @@ impl Consumer {
         let verb =
             delivery::Verb::Attempt { worker: self.worker, epoch, number: event.cursor.number, report };
         match self.client.delivery(&self.stream, &self.name, verb).await? {
-            Some(delivery::Answer::Failures(failures)) => Ok(failures),
+            delivery::Answer::Failures(failures) => Ok(failures),
             _ => Err(StreamError::LeaseLost.into()),
         }
     }

@@ -1,7 +1,9 @@
 //! Events and effects of an [`Invocation`](super::Invocation).
 
 use smr_crypto::Digest;
-use smr_wire::client::{FromContact, ProofKind, ToContact};
+use smr_wire::client::{ProofKind, ToContact};
+use smr_wire::frames::{Accepts, ContactFrame};
+use smr_wire::idempotency::KeyHeader;
 use smr_wire::{Hint, SessionId, Timestamp};
 
 use crate::outcome::{Certified, Failure, Lie, Unknown};
@@ -20,7 +22,7 @@ pub struct ContactId(pub u32);
 pub enum Event {
     /// Opens a session before the first call needs it.
     Start,
-    /// Executes a command at most once.
+    /// Executes a command at most once, with [`Accepts::ReplyKeys`].
     Call {
         /// Names the call in [`Effect::Done`].
         ticket: Ticket,
@@ -34,16 +36,20 @@ pub enum Event {
         /// The content of [`Failure::Unknown`].
         unknown: Unknown,
     },
-    /// As [`Event::Call`], with a time limit of its own.
+    /// As [`Event::Call`], with terms of its own.
     CallWithin {
         /// Names the call in [`Effect::Done`].
         ticket: Ticket,
+        /// The idempotency key, if the command has one.
+        header: Option<Box<KeyHeader>>,
         /// The command as the application receives it.
         command: Vec<u8>,
         /// Replaces [`Config::deadline_ms`](crate::Config::deadline_ms), and is cut to its range.
         limit_ms: u64,
+        /// An envelope that wants a proof needs the service key in any case.
+        accepts: Accepts,
     },
-    /// As [`Event::Again`], with a time limit of its own.
+    /// As [`Event::Again`], with terms of its own.
     AgainWithin {
         /// Names the call in [`Effect::Done`].
         ticket: Ticket,
@@ -51,6 +57,8 @@ pub enum Event {
         unknown: Unknown,
         /// As in [`Event::CallWithin`].
         limit_ms: u64,
+        /// It may differ from that of the earlier call.
+        accepts: Accepts,
     },
     /// Replaces the set of contacts.
     Contacts(Vec<ContactId>),
@@ -62,6 +70,9 @@ pub enum Event {
     /// The next channel to this contact carries deadlines ([`smr_wire::Call::TimedCommands`]). The event
     /// comes before [`Event::Connected`].
     ReadsDeadlines(ContactId),
+    /// The next channel to this contact carries cosigned replies. The event comes before
+    /// [`Event::Connected`].
+    Cosigns(ContactId),
     /// As long as the service tolerates only crashes, the contact knows clients by their channel. The event
     /// comes before [`Event::Connected`], and whenever that changes.
     KnowsChannel {
@@ -90,7 +101,7 @@ pub enum Event {
         /// The sender.
         contact: ContactId,
         /// The message.
-        frame: FromContact,
+        frame: ContactFrame,
     },
     /// The time of the last [`Effect::Arm`] has come.
     Timer,

@@ -31,9 +31,6 @@ impl Invocation {
             return;
         }
         self.leave_old_session();
-        if self.has_keyed {
-            self.check_keyed();
-        }
         self.open_session();
         while let Session::Open { id, mut next, opened } = self.session {
             let numbered = self.take_waiting(id, &mut next);

@@ -111,12 +111,8 @@ impl Bench {
     }
 
     fn step(&mut self, events: impl IntoIterator<Item = Event>) -> &[Effect] {
-        self.advance(events.into_iter().map(Input::Event))
-    }
-
-    fn advance(&mut self, inputs: impl IntoIterator<Item = Input>) -> &[Effect] {
         self.effects.clear();
-        self.client.advance(Timestamp(self.clock), inputs, &mut self.effects);
+        self.client.step(Timestamp(self.clock), events, &mut self.effects);
         for effect in &self.effects {
             if let Effect::Arm { at } = effect {
                 self.armed = Some(at.0);
@@ -170,7 +166,7 @@ impl Bench {
     }
 
     fn say(&mut self, contact: ContactId, frames: Vec<FromContact>) {
-        self.step(frames.into_iter().map(|frame| Event::Frame { contact, frame }));
+        self.step(frames.into_iter().map(|frame| Event::Frame { contact, frame: frame.into() }));
     }
 
     fn requests(&self) -> Vec<(ContactId, Request)> {
@@ -457,7 +453,10 @@ fn a_call_ends_once_and_with_its_own_answer_despite_faulty_contacts() {
                     Effect::Send { contact, frame: ToContact::Request(request) } => {
                         bench.clock += world.chance.below(50);
                         let frames = world.reply(bench.client.client(), &request);
-                        frames.into_iter().map(|frame| Event::Frame { contact, frame }).collect()
+                        frames
+                            .into_iter()
+                            .map(|frame| Event::Frame { contact, frame: frame.into() })
+                            .collect()
                     }
                     Effect::Done { ticket, result } => {
                         assert!(done.insert(ticket.0, result).is_none(), "{ticket:?} is done twice");

@@ -190,7 +190,7 @@ pub enum AdoptError {
     #[error(
         "no agent at these places has a record of `{name}` for this key. Check that the description names a \
          current place with its `address` and `ports`, that the service runs, and that the key has not changed \
-         since. Agents of release 0.2.0 keep no record"
+         since. Agents that wait for their upgrade may keep no record"
     )]
     NotFound { name: ServiceName },
     #[error(

@@ -9,7 +9,6 @@ use futures_util::FutureExt;
 use futures_util::future::{FusedFuture, join_all};
 use smr_node::clock;
 use smr_plan::{Blueprint, Place, PlaceKind};
-use smr_replica::Version;
 use smr_wire::ReplicaId;
 use tokio::time::Instant;
 
@@ -17,7 +16,6 @@ use super::deploy::{Deployed, Pending, deploy};
 use super::{agents, locked, own_address, running_record};
 use crate::inventory::Detail;
 use crate::inventory::collection::{ASK_TIMEOUT, check_current, look, places};
-use crate::inventory::reports::Reports;
 pub use crate::planner::drain::drain_plan;
 use crate::planner::drain::settled;
 use crate::planner::memory::{check_memory, lowers_memory};
@@ -233,13 +231,6 @@ pub async fn fulfil(
     // Otherwise the supervisor would fulfil the wish once the key is back, although this command has failed.
     service.signer(&record)?;
     check_current(service, &record, provider).await?;
-    if wish == Wish::Shares {
-        let replicas = look(service, &record, provider, ASK_TIMEOUT).await?;
-        if Reports::of(&replicas, record.blueprint.faults).confirm(|status| status.version < Version::V0_2_0)
-        {
-            return Err(DeployError::NoErasure { name });
-        }
-    }
     let machines =
         if record.change.is_some() { places(service, &record, provider).await? } else { Vec::new() };
     let erased =

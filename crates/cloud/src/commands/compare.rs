@@ -11,7 +11,6 @@ use smr_plan::{Application, Blueprint};
 use smr_wire::ReplicaId;
 
 use super::locked;
-use crate::provider::agent::AgentError;
 use crate::provider::comparison::Compare;
 pub use crate::provider::comparison::{NotCompared, Side};
 use crate::provider::machine::{Reply, Request};
@@ -48,8 +47,6 @@ pub enum CompareError {
     NoCommands,
     #[error("it runs the application `{runs}`, and the description names `{described}`")]
     OtherApplication { runs: String, described: String },
-    #[error("the agent of replica {0} is of an earlier release")]
-    OutdatedAgent(ReplicaId),
     #[error("the comparison was interrupted")]
     Interrupted,
     #[error(transparent)]
@@ -76,7 +73,8 @@ pub async fn compare(
     let record = record.ok_or_else(|| failed(ServiceError::NotBegun { name: service.name().clone() }))?;
     check(service, &record, blueprint)?;
     let programs = Programs::of(service);
-    let current = programs.runs().map_err(failed)?.ok_or(NotCompared::Outdated(Side::Current))?.program;
+    let current = programs.runs().map_err(failed)?.map(|runs| runs.program).filter(|it| !it.is_outdated());
+    let current = current.ok_or(NotCompared::Outdated(Side::Current))?;
     let described = Described::packed_in(&service.packing(), service, blueprint, options).await;
     let described = described.map_err(failed)?;
     let (replicas, mut last) = (Replicas { record, programs, current, provider, on_replica }, None);
@@ -159,11 +157,6 @@ impl Replicas<'_> {
         match reply.ok_or(CompareError::Interrupted)? {
             Ok(Reply::Compared(result)) => Ok(result?),
             Ok(_) => Err(failed(ProviderError::OtherReply)),
-            Err(ProviderError::Agent { error: AgentError::Refused(why), .. })
-                if why.starts_with("unknown variant") =>
-            {
-                Err(CompareError::OutdatedAgent(replica))
-            }
             Err(error) => Err(failed(error)),
         }
     }

@@ -220,7 +220,7 @@ pub(crate) async fn deploy_locked(
     {
         service.keep(&noted)?;
     }
-    let before = release_list::note(&service, provider, options.program.rollback_to()).await;
+    let before = release_list::note(&service, options.program.rollback_to());
     let (is_renewing, on_progress) = (Cell::new(false), RefCell::new(on_progress));
     // Whether a release has begun while the replicas serve.
     let is_in_service = Cell::new(false);
@@ -278,7 +278,7 @@ pub(crate) async fn deploy_locked(
             if options.lifetime == Lifetime::Detached {
                 let _ = list_targets(&service, provider).await;
             }
-            if let Some((before, after)) = before.zip(release_list::note(&service, provider, None).await) {
+            if let Some((before, after)) = before.zip(release_list::note(&service, None)) {
                 releases::news(&before, &after).into_iter().for_each(on_progress);
             }
             // A refused program does not run, and an earlier one cannot know the containers of later ones.

@@ -74,8 +74,6 @@ pub enum DutyKind {
     StateFull,
     /// The state has reached 80 % of `state_bytes_max`.
     StateNearlyFull,
-    /// The program is too old for `state_bytes_max`.
-    StateUnlimited,
     /// A replica has used 80 % of its memory, or has run out of it.
     MemoryLow,
     /// A replica has found damage on its disk, has sent bad shares, or keeps finding its state wrong.
@@ -99,7 +97,6 @@ impl DutyKind {
         match self {
             DutyKind::StateFull => "the state is full",
             DutyKind::StateNearlyFull => "the state is nearly full",
-            DutyKind::StateUnlimited => "the limit of the state is not in force",
             DutyKind::MemoryLow => "memory is low",
             DutyKind::ReplicaFaulty => "a replica is faulty",
             DutyKind::BackupsFail => "backups fail",
@@ -152,7 +149,6 @@ impl Facts<'_> {
         let kind = match problem {
             Problem::Memory(Shortage::StateFull) => DutyKind::StateFull,
             Problem::Memory(Shortage::StateNearLimit) => DutyKind::StateNearlyFull,
-            Problem::Memory(Shortage::LimitUnknown) => DutyKind::StateUnlimited,
             Problem::Memory(Shortage::MemoryLow(_) | Shortage::OutOfMemory(_)) => DutyKind::MemoryLow,
             Problem::DiskDamaged(_) | Problem::Accused { .. } | Problem::StateOftenWrong { .. } => {
                 DutyKind::ReplicaFaulty

@@ -228,7 +228,11 @@ impl Asking<'_> {
         // A replica that has moved answers at its new address only.
         let address = seen.current().map_or(&public.address, |current| &current.replica.address);
         let client = Client::connect(address, public.channel, key?, self.time_limit);
-        Some(async { client.await?.report().await }.await)
+        let split = |mut status: NodeStatus| {
+            let vitals = std::mem::take(&mut status.vitals);
+            (status, vitals)
+        };
+        Some(async { client.await?.status().await.map(split) }.await)
     }
 }
 
@@ -465,7 +469,6 @@ pub(crate) mod tests {
     use smr_node::Identity;
     use smr_node::operator::{Answer, Ask};
     use smr_node::serve::{PUBLIC_FILE, PublicFile};
-    use smr_replica::Version;
     use smr_transport::frame::{read_frame, write_frame};
     use smr_transport::tls::{ALPN_OPERATOR, accept, server_config};
     use std::fs;
@@ -521,7 +524,7 @@ pub(crate) mod tests {
                 incarnations: None,
                 pid,
                 metrics: None,
-                begins: Version::LATEST,
+                begins: smr_replica::FORMAT,
             };
             fs::write(service.replica(index).join(PUBLIC_FILE), serde_json::to_vec(&file).unwrap()).unwrap();
         }

@@ -5,8 +5,6 @@ use std::fmt;
 use serde::Serialize;
 use smr_node::NodeStatus;
 use smr_plan::Blueprint;
-use smr_replica::Version;
-use smr_replica::settings::STATE_BYTES_MAX;
 use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
@@ -43,8 +41,6 @@ impl fmt::Display for StateUse {
 pub enum Shortage {
     StateNearLimit,
     StateFull,
-    /// The description has a limit, but the service follows a version that knows none.
-    LimitUnknown,
     MemoryLow(Vec<ReplicaId>),
     /// These replicas have ended for lack of memory.
     OutOfMemory(Vec<ReplicaId>),
@@ -59,9 +55,6 @@ pub(crate) fn shortages(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> im
         }
         _ => None,
     };
-    let limit = blueprint.settings.as_ref().and_then(|settings| settings.get(STATE_BYTES_MAX));
-    let is_earlier = reports.confirm(|status| status.follows < Version::V0_3_0);
-    let unknown = (is_earlier && limit.is_some_and(|limit| *limit > 0)).then_some(Shortage::LimitUnknown);
     let those = |which: fn(&ReplicaState) -> bool| {
         let those: Vec<ReplicaId> =
             replicas.iter().filter(|health| which(&health.state)).map(|health| health.replica).collect();
@@ -73,7 +66,7 @@ pub(crate) fn shortages(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> im
     });
     let ended =
         those(|state| matches!(state, ReplicaState::Ended { last: Some(last) } if last.is_out_of_memory()));
-    [ended.map(Shortage::OutOfMemory), low.map(Shortage::MemoryLow), of_state, unknown].into_iter().flatten()
+    [ended.map(Shortage::OutOfMemory), low.map(Shortage::MemoryLow), of_state].into_iter().flatten()
 }
 
 impl Shortage {
@@ -89,11 +82,6 @@ impl Shortage {
             Shortage::StateFull => format!(
                 "The state exceeds `state_bytes_max`, so the service refuses commands unless they only read or \
                  free space. {RAISE}"
-            ),
-            Shortage::LimitUnknown => format!(
-                "`state_bytes_max` is not in force, because the program of the replicas is older than {}. Build \
-                 it with this release, and type `smrcloud up` with the description.",
-                Version::V0_3_0
             ),
             Shortage::MemoryLow(replicas) => format!(
                 "{} will soon run out of memory: {WARNING_PERCENT} % are in use. Add memory, or delete data. {LIMIT}",
@@ -122,6 +110,8 @@ fn rounded(bytes: u64) -> String {
 mod tests {
     use smr_node::memory::Memory;
     use smr_node::{Cause, ExitReport};
+
+    use smr_replica::settings::STATE_BYTES_MAX;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
@@ -155,14 +145,5 @@ mod tests {
         replicas[3].state = ReplicaState::Ended { last };
         let expected = [Shortage::OutOfMemory(vec![ReplicaId(3)]), Shortage::MemoryLow(vec![ReplicaId(2)])];
         assert_eq!(of(&replicas), expected);
-    }
-
-    #[test]
-    fn a_limit_that_the_program_of_the_replicas_does_not_know_is_reported() {
-        let mut limited = blueprint("kv", 1);
-        limited.settings = Some([(STATE_BYTES_MAX.to_owned(), 100)].into());
-        let earlier = four_with(|status| status.follows = Version::V0_2_0);
-        assert_eq!(shortages(&limited, &earlier).collect::<Vec<_>>(), [Shortage::LimitUnknown]);
-        assert_eq!(of(&earlier), []);
     }
 }

@@ -30,9 +30,7 @@ pub(crate) fn dissent(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> Opti
     let mut digests = BTreeMap::<Slot, Vec<(ReplicaId, Digest)>>::new();
     // A replica that knows that its state is wrong reports a meaningless digest.
     let speak = replicas.iter().filter(|replica| replica.part() != Part::None);
-    // Results of a program with mistakes differ until the log settles them.
-    let settled = speak.filter_map(ReplicaHealth::status).filter(|status| !status.compares);
-    for status in settled {
+    for status in speak.filter_map(ReplicaHealth::status) {
         digests.entry(status.executed).or_default().push((status.replica, status.digest));
     }
     digests.into_iter().find_map(|(slot, said)| {

@@ -3,8 +3,8 @@
 //! A single report may be a lie. So a fact counts only if f+1 replicas report it, one of which is correct.
 
 use smr_node::NodeStatus;
+use smr_replica::Rights;
 use smr_replica::programs::Released;
-use smr_replica::{Rights, Version};
 use smr_wire::Slot;
 
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
@@ -62,10 +62,9 @@ impl<'a> Reports<'a> {
         lists.max_by_key(|released| released.last().map(|last| (last.number, last.from)))
     }
 
-    /// The last rights of clients. `None` also before the version that has them.
+    /// The last rights of clients.
     pub(crate) fn rights(&self) -> Option<&'a Rights> {
-        let reports = self.clone().only(|status| status.version >= Version::V0_2_0);
-        reports.equal(|status| &status.rights).max_by_key(|rights| rights.order)
+        self.equal(|status| &status.rights).max_by_key(|rights| rights.order)
     }
 
     /// The highest value that f+1 replicas have reached, for a value that only grows.

@@ -23,7 +23,7 @@ use crate::state::recovery::HELD_REASON;
 
 /// The usual reason why a command differs between replicas, and its cure.
 pub(super) const DETERMINISM: &str = "Take time and random values from `ctx`. In Python and JavaScript, \
-    `deterministic = true` in [application] also makes the clock, `random`, `uuid4` and `randomUUID` agree. \
+    the clock, `random`, `uuid4` and `randomUUID` agree too. \
     Cryptographic sources such as `secrets`, `os.urandom` and `randomBytes` always differ.";
 
 const WITHOUT_CHECKPOINTS: &str = "Backups and releases fail, and the service stops when its log is full.";

@@ -2,7 +2,7 @@
 
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
-use smr_replica::{OldShares, Version};
+use smr_replica::OldShares;
 use smr_wire::ReplicaId;
 
 use crate::inventory::present::Present;
@@ -23,14 +23,12 @@ pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Probl
             == (present.configuration, present.epoch, NodePhase::Ready)
     };
     let current: Vec<&NodeStatus> = statuses(replicas).filter(is_current).collect();
-    // Earlier versions have no refresh.
-    let refreshable = || current.iter().filter(|status| status.version >= Version::V0_2_0);
     let reports = Reports::new(current.iter().copied(), present.voters.faults);
     let is_accused = |replica: &ReplicaId| reports.confirm(|status| status.accused.contains(replica));
     let accused = replicas.iter().map(|health| health.replica).filter(is_accused);
     let those = |which: fn(&NodeStatus) -> bool| {
         let those: Vec<ReplicaId> =
-            refreshable().filter(|status| which(status)).map(|status| status.replica).collect();
+            current.iter().filter(|status| which(status)).map(|status| status.replica).collect();
         (!those.is_empty()).then_some(those)
     };
     let lacking = those(|status| !status.share).map(Problem::NoShare);

@@ -1,16 +1,13 @@
 //! The commands that continue a service which its program has stopped.
 
 use smr_plan::Blueprint;
-use smr_replica::Version;
 
 use crate::inventory::replica_health::{ReplicaHealth, can_be_source};
 use crate::state::blueprint::is_on_disk;
 
 /// The advice if replicas may have different states.
 pub(crate) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> String {
-    let is_fit = |health: &&ReplicaHealth| {
-        health.status().is_some_and(|status| status.version >= Version::V0_4_0 && can_be_source(status.phase))
-    };
+    let is_fit = |health: &&ReplicaHealth| health.status().is_some_and(|status| can_be_source(status.phase));
     let Some(ReplicaHealth { replica, .. }) = replicas.iter().find(is_fit) else {
         return last_resort(blueprint);
     };

@@ -128,7 +128,7 @@ pub struct ReplicaStatus {
     pub core_stall: Option<Stall>,
     #[serde(rename = "generation")]
     pub configuration: Option<ConfigurationNumber>,
-    /// Version of the service's behaviour at `slot`.
+    /// The format of its state.
     pub version: Option<u16>,
     /// SHA-256 of the program that the replica runs.
     pub program: Option<Digest>,
@@ -300,7 +300,7 @@ fn replica(
         core: status.and_then(|status| status.core.clone()),
         core_stall: status.and_then(|status| status.core_stall),
         configuration: status.map(|status| status.configuration),
-        version: status.map(|status| status.version.0),
+        version: status.map(|status| status.version),
         program: status.and_then(|status| status.program),
         ended: ended.clone(),
         again_in_ms: again_at.map(|at| at.since(clock())).filter(|ms| *ms > 0),

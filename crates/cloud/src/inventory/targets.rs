@@ -127,7 +127,6 @@ mod tests {
     use crate::state::service::tests::blueprint;
     use smr_node::Identity;
     use smr_node::serve::{PUBLIC_FILE, PublicFile};
-    use smr_replica::Version;
     use std::fs;
 
     #[tokio::test]
@@ -147,7 +146,7 @@ mod tests {
                 incarnations: None,
                 pid: 1,
                 metrics: metrics.map(|at| at.parse().unwrap()),
-                begins: Version::LATEST,
+                begins: smr_replica::FORMAT,
             };
             fs::write(dir.join(PUBLIC_FILE), serde_json::to_vec(&file).unwrap()).unwrap();
         }

@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 use smr_node::NodeStatus;
-use smr_replica::Version;
 use smr_replica::web::{Policy, WebStatus};
 use smr_text::untrusted::one_line;
 use smr_wire::ReplicaId;
@@ -46,10 +45,9 @@ pub(crate) struct Ordered {
     pub(crate) is_current: bool,
 }
 
-/// `None` also before the version that has policies.
+/// `None` if too few replicas answer.
 pub(crate) fn ordered(record: &Record, replicas: &[ReplicaHealth]) -> Option<Ordered> {
-    let reports =
-        Reports::of(replicas, record.blueprint.faults).only(|status| status.version >= Version::V0_4_0);
+    let reports = Reports::of(replicas, record.blueprint.faults);
     let orders = reports.equal(|status| web(replicas, status).map(|web| (web.order, web.policy)));
     let (number, digest) = orders.flatten().max_by_key(|(number, _)| *number)?;
     Some(Ordered { number, is_current: digest == record.policy().as_ref().map(Policy::digest) })

@@ -24,9 +24,18 @@ impl<'a> Round<'a> {
         (!is_over).then_some(cancelled)
     }
 
+    /// Whether the log has just cancelled a release that has converted the state. No program can return then.
+    pub(super) fn has_cancelled_upgrade(&self) -> bool {
+        let before = self.wanted.runs.as_ref().and_then(|runs| Some((runs, runs.before.as_ref()?)));
+        self.cancelled().is_some() && before.is_some_and(|(runs, before)| !runs.may_start(&before.program))
+    }
+
     /// Returns whether this round selects the previous program.
     pub(super) fn follow_cancellation(&mut self) -> bool {
         let Some((cancelled, runs)) = self.cancelled().zip(self.wanted.runs.as_ref()) else { return false };
+        if self.has_cancelled_upgrade() {
+            return false;
+        }
         if let Some(before) = &runs.before {
             // A replica that lags needs the cancelled program for its slots.
             let earlier = Some(runs.program.clone());
@@ -54,7 +63,6 @@ mod tests {
 
     use serde_json::json;
     use smr_crypto::{Digest, IdentityKey};
-    use smr_replica::Version;
     use smr_wire::{Slot, Timestamp};
 
     use super::*;
@@ -84,7 +92,6 @@ mod tests {
         let replicas = four_with(|status| {
             let programs = json!({ "released": released, "checkpoint": 12, "command": 10 });
             status.programs = serde_json::from_value(programs).unwrap();
-            (status.version, status.follows) = (Version::LATEST, Version::LATEST);
             (status.program, status.unreleased) = (Some(NEW), true);
             status.finished = (status.replica.0 < 3).then_some(Slot(12));
         });

@@ -11,7 +11,7 @@ use smr_node::Public;
 use smr_node::statement::agreed;
 use smr_plan::description::Scheduler;
 use smr_plan::{Blueprint, Clients};
-use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling, Version};
+use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling};
 use smr_wire::{Descriptor, ReplicaId};
 
 use super::news::Progress;
@@ -68,7 +68,7 @@ impl Round<'_> {
         if let Some(replica) = self.record.replica_ids().nth(files.len()) {
             return self.wait_in_time(Wait::Published { replica }, up);
         }
-        let (mut members, mut versions) = (Vec::new(), Vec::new());
+        let mut members = Vec::new();
         for (replica, file) in self.record.replica_ids().zip(files) {
             if self.record.identity(replica).is_none() {
                 self.report(Progress::Listening {
@@ -76,14 +76,14 @@ impl Round<'_> {
                     address: file.replica.address.clone(),
                 });
             }
+            // An `image` may have another `smrcloud` than the one that was asked.
+            if smr_migrate::is_outdated(file.begins) {
+                return Err(DeployError::OutdatedProgram { program: format!("replica {replica}") }.into());
+            }
             self.note_keys(replica, &file.replica)?;
             members.push(Public::member(file.replica.clone()));
-            versions.push(file.begins);
         }
-        let (blueprint, version) = (&self.record.blueprint, Version::common(versions));
-        if blueprint.scheduler.is_auto() && version < Scheduling::auto().since() {
-            return Err(DeployError::LacksAuto.into());
-        }
+        let blueprint = &self.record.blueprint;
         let Scheduler { preset, primaries, steps } = blueprint.scheduler.clone();
         let first = FirstConfiguration {
             name: blueprint.name.as_str().to_owned(),
@@ -94,11 +94,11 @@ impl Round<'_> {
             administrator: self.wanted.signer.as_ref().expect("a new service gets a key").public(),
             durable: is_on_disk(blueprint),
             scheduling: Scheduling { preset, primaries, steps },
-            config: config(blueprint, version),
+            config: config(blueprint),
         };
         let genesis = match &up.options.initial {
-            Some(state) => Genesis::with_state(first, version, state.digest()),
-            None => Genesis::new(first, version),
+            Some(state) => Genesis::with_state(first, state.digest()),
+            None => Genesis::new(first),
         };
         genesis.validate().map_err(DeployError::from)?;
         self.push(Step::Begin(Box::new(genesis)));
@@ -129,7 +129,7 @@ impl Round<'_> {
     }
 }
 
-fn config(blueprint: &Blueprint, version: Version) -> Config {
+fn config(blueprint: &Blueprint) -> Config {
     let mut consensus = Config::default().consensus;
     consensus.skew_max_ms = blueprint.application.skew_max_ms();
     if let Some(slots) = blueprint.window_slots {
@@ -148,7 +148,7 @@ fn config(blueprint: &Blueprint, version: Version) -> Config {
             (Some(Clients::Owner), None) => OWNER_SESSIONS_MAX.min(blueprint.limits.sessions_max),
             _ => blueprint.limits.sessions_per_client(),
         },
-        confirm: (blueprint.confirms() && version >= Version::V0_4_0).into(),
+        confirm: blueprint.confirms().into(),
         ..Config::default()
     }
 }

@@ -13,7 +13,8 @@ mod room;
 
 use std::time::Duration;
 
-use smr_replica::{CheckpointOrder, Pairing, Reconfiguration, Version};
+use smr_replica::FORMAT;
+use smr_replica::{CheckpointOrder, Pairing, Reconfiguration};
 use smr_wire::ReplicaId;
 
 use super::news::{News, Progress};
@@ -170,7 +171,7 @@ impl<'a> Round<'a> {
             && !self.failing().contains(&replica)
             && self.replicas[replica.index()].status().is_some_and(|status| status.share)
             && suspected.is_none_or(|at| self.now.clock.since(*at) >= SUSPECT_AGAIN_MS);
-        if !is_good || !self.reports().confirm(|status| status.version >= Version::V0_4_0) {
+        if !is_good || !self.reports().confirm(|status| status.version == FORMAT) {
             return false;
         }
         if let Some(why) = change.crowded.get(&replica).map(String::as_str).or(self.lack_of_room(replica)) {

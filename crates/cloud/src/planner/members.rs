@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_node::Public;
-use smr_replica::{Member, Membership, OldShares, Reconfiguration, Version};
+use smr_replica::{Member, Membership, OldShares, Reconfiguration};
 use smr_wire::client::{FaultModel, ProofKind};
 use smr_wire::{ConfigurationNumber, ReplicaId, Timestamp};
 
@@ -208,10 +208,8 @@ impl Round<'_> {
         }
         let stage =
             planned.into_iter().next().or_else(|| self.refresh(present).then(|| Stage::refresh(here)));
-        // Earlier releases accept no order for members.
         let is_open = |order: &&Reconfiguration| {
             (order.configuration, &order.before) == (present.configuration, &present.voters)
-                && self.reports().confirm(|status| status.version >= Version::V0_2_0)
         };
         match self.wanted.last_order.as_deref().filter(is_open).map(Stage::of) {
             // Its wish was withdrawn. The order is void once another one has ended the configuration.

@@ -15,6 +15,8 @@ pub(crate) struct Fitness {
     pub(crate) rows: u64,
     /// The current packs with the `smrcloud` of the next ones, if that is another one.
     pub(crate) repacked: Option<Builds>,
+    /// Whether the executable of an earlier release is missing, so that it cannot finish.
+    pub(crate) lacks_current: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -28,8 +28,6 @@ pub(crate) enum News {
 pub enum Progress {
     /// The planner has changed a choice, now that it knows the program.
     Chosen(Choice),
-    /// The log changes a choice of an existing service.
-    Switching(Choice),
     /// These places get the agent's program.
     Preparing { places: Vec<PlaceName> },
     /// A place has the agent's program.
@@ -63,8 +61,8 @@ pub enum Progress {
     /// All replicas have reported their last slot: this configuration ended, and one with new trusted cores
     /// begins.
     Restarting { configuration: ConfigurationNumber, slot: Slot },
-    /// An earlier release kept no copy of the program. The described one is copied now.
-    FirstKept,
+    /// The service stops, and its state gets the format of this release.
+    Upgrading,
     /// The service runs this file, because a copy of it behaves differently.
     InPlace { program: PathBuf },
     /// The described program tries a copy of the state.

@@ -1,11 +1,10 @@
-//! The orders by which the log comes to name the version, program, settings and clients that are wanted, and
+//! The orders by which the log comes to name the program, settings and clients that are wanted, and
 //! the administrator's next key.
 
 use std::time::Duration;
 
-use smr_node::NodeStatus;
 use smr_replica::programs::Release;
-use smr_replica::{NewAdministrator, NewRights, NewScheduling, NewSettings, Upgrade, Version};
+use smr_replica::{NewAdministrator, NewRights, NewScheduling, NewSettings};
 
 use super::round::{Condition, Planned, Round};
 use super::step::Step;
@@ -14,8 +13,7 @@ use super::{policy, release_orders, rights, settings};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::given_up;
 use crate::inventory::problem::Watch;
-use crate::inventory::replica_health::{ReplicaHealth, statuses};
-use crate::inventory::reports::Reports;
+use crate::inventory::replica_health::ReplicaHealth;
 use crate::state::Wanted;
 use crate::state::error::DeployError;
 
@@ -25,25 +23,10 @@ const REKEY_TIMEOUT: Duration = Duration::from_secs(60);
 impl Round<'_> {
     /// Sends all orders that the log lacks.
     pub(super) fn send_orders(&mut self) -> Planned {
-        self.order_program()?;
+        self.order_builds()?;
         self.order_settings()?;
         self.order_policy()?;
         self.order_rights().map(drop)
-    }
-
-    /// Has the log name the version and the builds that the replicas run. Returns whether an order was due.
-    pub(super) fn order_program(&mut self) -> Planned<bool> {
-        let blueprint = &self.record.blueprint;
-        let version = due(
-            statuses(self.replicas),
-            self.replicas.len().max(blueprint.replicas.into()),
-            blueprint.faults,
-        );
-        if let Some(version) = version {
-            let (signer, service) = self.signer()?;
-            self.send("the upgrade", Upgrade::sign(signer, service, version));
-        }
-        Ok(self.order_builds()? || version.is_some())
     }
 
     /// Has the log name the builds that the replicas run. Returns whether that was due.
@@ -139,45 +122,6 @@ pub(crate) fn are_orders_due(wanted: &Wanted, diagnosis: &Diagnosis) -> bool {
         || matches!(rights::standing(record, replicas), rights::Standing::Due(_));
     // No supervisor restarts a replica whose replay differs.
     replicas.iter().any(ReplicaHealth::replay_differs)
-        || settings == settings::Standing::LacksAuto
         || wanted.runs.as_ref().is_some_and(|runs| runs.staged.is_some())
         || (diagnosis.watch == Watch::Left && is_due)
-}
-
-/// The version that should begin. `None` unless all replicas answer and follow it.
-fn due<'s>(
-    statuses: impl IntoIterator<Item = &'s NodeStatus>,
-    replicas: usize,
-    faults: u16,
-) -> Option<Version> {
-    let all: Vec<&NodeStatus> = statuses.into_iter().collect();
-    let follows = Version::common(all.iter().map(|status| status.follows));
-    let has_begun = Reports::new(all.iter().copied(), faults).confirm(|status| status.version >= follows);
-    (all.len() == replicas && !has_begun).then_some(follows)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::inventory::diagnosis::tests::up;
-
-    #[test]
-    fn a_version_begins_once_all_replicas_say_that_they_follow_it() {
-        let replica = |version, follows| {
-            let status = up(0).status().expect("it is up").clone();
-            NodeStatus { version: Version(version), follows: Version(follows), ..status }
-        };
-        let (old, new, upgraded) = (replica(1, 1), replica(1, 9), replica(9, 9));
-        assert_eq!(due([&new, &new, &new], 3, 1), Some(Version(9)));
-        assert_eq!(due([&new, &new], 3, 1), None, "one says nothing");
-        assert_eq!(due([&new, &old, &new], 3, 1), None, "one does not follow");
-        assert_eq!(due([&new, &upgraded, &upgraded], 3, 1), None, "it has begun");
-        assert_eq!(due([&new, &upgraded, &new], 3, 1), Some(Version(9)), "a single replica may lie");
-        assert_eq!(due([&new, &replica(1, 8), &new], 3, 1), None, "no release had that version");
-        let next = replica(9, 10);
-        assert_eq!(due([&next, &upgraded, &next], 3, 1), None, "one runs release 0.2.0");
-        assert_eq!(due([&next, &next, &next], 3, 1), Some(Version(10)));
-        let later = replica(1, Version::LATEST.0 + 1);
-        assert_eq!(due([&later, &later, &later], 3, 1), Some(Version::LATEST), "the last that is known here");
-    }
 }

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use smr_replica::{NewPolicy, Version};
+use smr_replica::NewPolicy;
 
 use super::news::News;
 use super::rights::Standing;
 use super::round::{Condition, Planned, Round};
 use super::step::Step;
 use super::wait::Wait;
-use crate::inventory::replica_health::{ReplicaHealth, statuses};
+use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::web::ordered;
 use crate::state::error::DeployError;
 use crate::state::record::Record;
@@ -24,7 +24,6 @@ pub(super) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing<
         Some(order) if order.is_current => Standing::InForce,
         Some(order) => Standing::Due(order.number + 1),
         None if record.blueprint.web.is_none() => Standing::InForce,
-        None if statuses(replicas).any(|status| status.follows < Version::V0_4_0) => Standing::Outdated,
         None => Standing::Unknown,
     }
 }
@@ -60,7 +59,7 @@ impl Round<'_> {
         }
         match standings {
             (Standing::InForce, Standing::InForce) => Ok(()),
-            (policy, _) if policy != Standing::Outdated && !is_late => Err(Wait::Ordered.into()),
+            _ if !is_late => Err(Wait::Ordered.into()),
             _ => Err(DeployError::PolicyPending { name: self.record.blueprint.name.clone() }.into()),
         }
     }
@@ -69,12 +68,10 @@ impl Round<'_> {
 #[cfg(test)]
 mod tests {
     use smr_plan::{Clients, Web};
-    use smr_replica::Rights;
     use smr_replica::web::Policy;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::planner::rights;
     use crate::state::service::tests::blueprint;
     use crate::state::users::tests::key;
 
@@ -95,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_policy_or_its_end_is_due_until_enough_replicas_report_it() {
-        let mut replicas = four_with(|status| status.version = Version::LATEST);
+        let mut replicas = four_with(|_| {});
         let mut after = |replica: usize| {
             let web = &mut replicas[replica].vitals.web;
             (web.order, web.policy) = (7, Some(Policy::default().digest()));
@@ -103,17 +100,5 @@ mod tests {
         };
         assert_eq!(after(0), [Standing::InForce, Standing::Due(1)], "a single replica may lie");
         assert_eq!(after(1), [Standing::Due(8), Standing::InForce]);
-    }
-
-    #[test]
-    fn a_service_of_an_earlier_version_gets_its_clients_but_no_policy_and_no_gateway() {
-        for (follows, expected) in
-            [(Version::V0_3_0, Standing::Outdated), (Version::LATEST, Standing::Unknown)]
-        {
-            let replicas = four_with(|status| (status.version, status.follows) = (Version::V0_3_0, follows));
-            assert_eq!(records().map(|record| standing(&record, &replicas)), [Standing::InForce, expected]);
-            let closed = Rights { order: 1, clients: Some([].into()) };
-            assert_eq!(rights::standing(&records()[1], &replicas), Standing::Due(closed));
-        }
     }
 }

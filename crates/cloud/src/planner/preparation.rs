@@ -63,7 +63,7 @@ impl Round<'_> {
         let Preparation { distrusts, restart } =
             Preparation::of(&self.record, &change.blueprint, &change.replaced);
         if distrusts && !change.distrusts {
-            if matches!(self.order_settings()?, Standing::InForce | Standing::LacksAuto) {
+            if self.order_settings()? == Standing::InForce {
                 let replaced = self.record.replica_ids().collect();
                 self.record.change = Some(Change { distrusts, replaced, ..change.clone() });
             }

@@ -11,6 +11,9 @@
 //!
 //! If the rehearsal finds that the new program is an earlier version, the current one also reverses its later
 //! migrations when it finishes. Most running services need no stop; see [`super::method`].
+//!
+//! An upgrade from an earlier format always stops the service, and each new replica converts the last
+//! checkpoint; see [`smr_migrate`]. Once they have taken a checkpoint, the old program cannot return.
 
 use std::collections::BTreeSet;
 
@@ -115,7 +118,7 @@ impl Round<'_> {
         let (builds, retries) = (builds.clone(), *rehearsal == Some(Rehearsal::NoState) && !has_retried);
         let reverses = candidate.reverses();
         let Some(kept) = &self.wanted.runs else {
-            return self.replace_program(builds, Progress::FirstKept, up);
+            return self.replace_program(builds, Progress::Upgrading, up);
         };
         let files = up.asked.builds().to_vec();
         let rehearse = Step::Rehearse { builds: builds.clone(), current: kept.program.clone(), files };
@@ -140,6 +143,10 @@ impl Round<'_> {
                 self.push(rehearse);
                 up.enter(Phase::Rehearsed)
             }
+            Phase::Rehearsed if candidate.fitness.lacks_current && !self.can_finish() => {
+                up.fallback = Fallback::Fail;
+                self.replace_program(builds, Progress::Upgrading, up)
+            }
             // An earlier version could not start with migrations that the current one has not reversed.
             Phase::Rehearsed if up.options.consent.replaces_program && reverses.is_none() => {
                 self.replace_program(builds, Progress::Replacing, up)
@@ -154,6 +161,7 @@ impl Round<'_> {
                         && kept.before.as_ref().is_none_or(|before| before.slot == rest.slot)
                 };
                 if keeps_some
+                    || kept.program.is_outdated()
                     || reverses.is_some()
                     || up.refit.leaves_rounds(&self.record.blueprint)
                     || !self.rest().is_some_and(is_clear)
@@ -170,7 +178,14 @@ impl Round<'_> {
             }
             Phase::Finish => {
                 self.leave_rounds(up)?;
-                self.release_in_service(kept, up)?;
+                if kept.program.is_outdated() {
+                    self.report(Progress::Upgrading);
+                    // No order may lie above the last checkpoint, since it has another effect after a
+                    // conversion.
+                    self.push(Step::Checkpoint);
+                } else {
+                    self.release_in_service(kept, up)?;
+                }
                 if let Some(due) = both(self.record.blueprint.faults, self.replicas, &builds.digests())? {
                     up.phase = Phase::Finish;
                     self.order_release(due)?;
@@ -209,7 +224,7 @@ impl Round<'_> {
         }
         match &up.candidate {
             Some(candidate) if !candidate.builds.is_same(&runs.program) => {
-                self.order_program()?;
+                self.order_builds()?;
                 return up.enter(Phase::Finish);
             }
             // The service has gone back to the described program.
@@ -240,8 +255,19 @@ impl Round<'_> {
 
     /// Selects the described program without waiting for the current one to finish.
     fn replace_program(&mut self, builds: Builds, how: Progress, up: &mut Startup) -> Planned {
+        let is_outdated = self.wanted.runs.as_ref().map(|runs| runs.program.is_outdated());
+        if is_outdated == Some(true) && self.record.agents().next().is_some() {
+            let why = "they are on other machines, so the old program has to finish first. If it cannot, rescue \
+                       the service with `--stalled`";
+            let name = self.record.blueprint.name.clone();
+            return Err(DeployError::Unconverted { name, why: why.to_owned() }.into());
+        }
         // Replicas with different programs would answer the same command differently.
         self.stop_all();
+        if is_outdated != Some(false) {
+            self.check_stores(self.record.replica_ids().collect(), up)?;
+        }
+        self.push(Step::Convert(builds.clone()));
         self.push(Step::Select(Runs { replaces: true, ..Runs::only(builds) }));
         self.name_program(up);
         up.selection = Some(how);
@@ -251,7 +277,7 @@ impl Round<'_> {
     /// Notes that the described program is the one of the service.
     fn name_program(&mut self, up: &mut Startup) {
         (up.candidate, up.shortfalls.unchanged) = (None, None);
-        self.record.blueprint.rules = up.asked.rules.or(self.record.blueprint.rules);
+        self.record.blueprint.clear_removed_modes();
         self.record.blueprint.application = up.asked.application.clone();
         self.record.blueprint.programs.clone_from(&up.asked.programs);
         up.was_confined.get_or_insert(self.record.blueprint.is_confined);
@@ -268,8 +294,9 @@ impl Round<'_> {
         let builds = before.program.digests();
         let need_it =
             self.those(|health| health.needed_program().is_some_and(|needs| builds.contains(&needs)));
+        // An earlier release needs stores that no conversion has changed.
         if self.rest().is_none_or(|rest| rest.slot != before.slot)
-            && need_it.len() <= self.record.blueprint.faults.into()
+            && (need_it.len() <= self.record.blueprint.faults.into() || before.program.is_outdated())
         {
             return Err(error.into());
         }
@@ -287,6 +314,11 @@ impl Round<'_> {
     /// A replica that is out of reach continues, and learns from the log that it needs another program.
     fn stop_all(&mut self) {
         self.push(Step::StopAllBut(out_of_reach(&self.record, &self.inventory.machines, Losses::Refused)));
+    }
+
+    /// Whether enough replicas run to finish, even if their program cannot be started again.
+    fn can_finish(&self) -> bool {
+        self.those(|health| !health.has_ended()).len() >= finished_needed(&self.record.blueprint)
     }
 
     /// Where another program may begin now. A replica that still runs has not finished.

@@ -7,7 +7,6 @@ use smr_crypto::Digest;
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
 use smr_plan::Blueprint;
-use smr_replica::Version;
 use smr_replica::programs::{BUILDS_MAX, Begins, Released};
 
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
@@ -30,8 +29,7 @@ pub(super) fn next(
     kept: &BTreeSet<Digest>,
     replicas: &[ReplicaHealth],
 ) -> Option<Due> {
-    let is_ready =
-        |status: &&NodeStatus| status.phase == NodePhase::Ready && status.follows >= Version::V0_2_0;
+    let is_ready = |status: &&NodeStatus| status.phase == NodePhase::Ready;
     let ready: Vec<&NodeStatus> = statuses(replicas).filter(is_ready).collect();
     if ready.len() < needed(blueprint) {
         return None;
@@ -145,9 +143,6 @@ mod tests {
         assert_eq!(next(&[1, 1], &[1]), None, "too few are ready");
         assert_eq!(next(&[1, 2, 3], &[1, 2, 3, 4]), Some(builds(&[1, 2, 3, 4])), "one replica is away");
         assert_eq!(next(&[1, 1, 1, 2], &[2]), Some(builds(&[1])), "2 is a script that starts 1");
-        let old = || runs(1, |status| status.program = None);
-        let of_old = super::next(&blueprint("kv", 1), &builds(&[1]), &[old(), old(), old()]);
-        assert_eq!(of_old, None, "an earlier release does not say what it runs");
     }
 
     #[test]

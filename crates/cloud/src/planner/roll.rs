@@ -1,5 +1,5 @@
-//! Gives the replicas another `smrcloud`, one at a time. The application stays, and the format version rises
-//! only afterwards. So both executables answer alike.
+//! Gives the replicas another `smrcloud`, one at a time. The application and the format stay, so both
+//! executables answer alike.
 //!
 //! ```text
 //!   the log names both --> checkpoint --> select the new one --> restart each replica, the primary last

@@ -15,7 +15,6 @@ impl Progress {
     pub fn words(&self) -> String {
         match self {
         Progress::Chosen(Choice { what, value, because }) => format!("the {what} is `{value}`; {because}"),
-        Progress::Switching(Choice { what, value, because }) => format!("switching to {what} = {value}: {because}"),
         Progress::Preparing { places } => {
             format!(
                 "preparing the places {}",
@@ -58,7 +57,7 @@ impl Progress {
         Progress::Restarting { configuration, slot } => format!(
             "configuration {configuration} has ended with slot {slot}; the next one begins with the current cores"
         ),
-        Progress::FirstKept => "the service runs a copy of this program from now on".to_owned(),
+        Progress::Upgrading => "converting the state for this release of SMRCloud; the service stops meanwhile".to_owned(),
         Progress::InPlace { program } => format!(
             "running {} in its own place, because a copy does not run like it. After it is built again, a replica that ends stays down \
              until the next `smrcloud up`",

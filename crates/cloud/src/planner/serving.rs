@@ -1,5 +1,6 @@
 //! The part of `up` that starts the replicas of an existing service, and waits until they serve.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_replica::restart::left_out;
@@ -36,11 +37,7 @@ impl Round<'_> {
         up.reading = up.reading.max(Duration::from_secs(bytes / READ_BYTES_PER_SECOND));
         // Only once, because clients wait during a release.
         if !up.is_checked {
-            self.push(Step::RefuseCopy(exited.clone()));
-            let replicas = self.accept_copies(up.options.consent.trusts_copies)?;
-            if !replicas.is_empty() {
-                self.report(Progress::Copies { replicas });
-            }
+            self.check_stores(exited.clone(), up)?;
             // A replica that was restored from a backup may have old addresses.
             self.push(Step::SendAddresses);
         }
@@ -58,11 +55,26 @@ impl Round<'_> {
         up.enter(Phase::Serve)
     }
 
+    /// Fails if the service, or the store of a replica that has `exited`, is a copy that may lack votes.
+    pub(super) fn check_stores(&mut self, exited: BTreeSet<ReplicaId>, up: &Startup) -> Planned {
+        self.push(Step::RefuseCopy(exited));
+        let replicas = self.accept_copies(up.options.consent.trusts_copies)?;
+        if !replicas.is_empty() {
+            self.report(Progress::Copies { replicas });
+        }
+        Ok(())
+    }
+
     /// Waits until the replicas serve. Up to f may exit or stay unready.
     pub(super) fn serve(&mut self, up: &mut Startup) -> Planned {
         up.fallback = self.fallback_to_previous();
         let diagnosis = self.observe();
         self.pair_again();
+        // A corrected program takes over from the cancelled one like any other.
+        if self.has_cancelled_upgrade() && up.candidate.is_none() {
+            up.fallback = Fallback::Fail;
+            return Err(DeployError::CancelledUpgrade.into());
+        }
         if self.follow_cancellation() {
             self.note_return(&DeployError::Cancelled, up);
             return Err(Wait::Performed.into());
@@ -91,7 +103,6 @@ impl Round<'_> {
         let is_overdue = self.outlasts(Condition::Waits(Wait::Ready), GRACE);
         self.judge_replay(members, &up.options)?;
         self.let_in(&diagnosis, up, is_overdue)?;
-        // An upgrade has to wait until the program serves: the previous one may not know the version.
         if members.iter().any(ReplicaHealth::is_unreleased) {
             self.order_builds()?;
         }

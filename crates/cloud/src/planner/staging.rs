@@ -81,7 +81,6 @@ impl<'a> Round<'a> {
             program: candidate.builds.clone(),
             application: up.asked.application.clone(),
             programs: up.asked.programs.clone(),
-            rules: up.asked.rules.or(self.record.blueprint.rules),
         };
         candidate.reverses().into_iter().for_each(|migration| self.report(Progress::Reversing { migration }));
         self.push(Step::Select(Runs { staged: Some(Box::new(staged)), ..kept.clone() }));
@@ -164,9 +163,9 @@ impl<'a> Round<'a> {
             }
             Standing::UnderWay => {}
             Standing::Released => {
-                let Staged { program, application, programs, rules, .. } = staged.clone();
+                let Staged { program, application, programs, .. } = staged.clone();
                 let blueprint = &mut self.record.blueprint;
-                (blueprint.application, blueprint.programs, blueprint.rules) = (application, programs, rules);
+                (blueprint.application, blueprint.programs) = (application, programs);
                 self.push(Step::Select(Runs { earlier: Some(runs.program.clone()), ..Runs::only(program) }));
                 // Agents would otherwise start the previous program first.
                 self.deliver_programs();

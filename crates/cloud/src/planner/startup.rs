@@ -12,8 +12,7 @@ use std::time::Duration;
 use serde::Serialize;
 use smr_node::local::Local;
 use smr_os::files::FileError;
-use smr_plan::{Blueprint, Choice, Clients};
-use smr_replica::Version;
+use smr_plan::{Blueprint, Clients};
 use smr_wire::ReplicaId;
 
 use super::agents::Renewal;
@@ -50,8 +49,6 @@ pub(crate) struct Startup {
     pub(super) rolls_after: Option<u32>,
     /// To report once a program is selected.
     pub(super) selection: Option<Progress>,
-    /// To report if `confirm` is switched.
-    confirm: Option<Choice>,
     /// Whether the description asks for `auto`, which the record gets only after the release.
     holds_back_auto: bool,
     pub(super) refit: Refit,
@@ -124,19 +121,12 @@ pub enum Pending {
     )]
     Rights,
     #[error(
-        "[web] is not in force: too few replicas answer, or they run a program that is older than {}. The \
-         supervisor repeats the change",
-        Version::V0_4_0
+        "[web] is not in force: too few replicas answer, or they run an earlier release. The supervisor repeats \
+         the change"
     )]
     Web,
     #[error("the command was interrupted before it changed the members. Repeat it")]
     Members,
-    #[error(
-        "the scheduler `auto` is not in force: the replicas run a program that is older than {}. Build it with \
-         this release, and type `smrcloud up` with the description",
-        Version::V0_3_0
-    )]
-    Auto,
     #[error("the scheduler stays as it was, because `auto` was described together with the new program")]
     Scheduler,
     #[error(
@@ -169,7 +159,6 @@ impl Startup {
             fallback: Fallback::Fail,
             selection: None,
             rolls_after: None,
-            confirm: asked.confirm_choice().cloned(),
             holds_back_auto: false,
             refit: Refit::default(),
             is_checked: false,
@@ -367,34 +356,15 @@ impl Round<'_> {
         self.configure_all(up);
         self.replace_key();
         given_up::at_most(self.record.blueprint.faults.into(), self.replicas)?;
-        let is_due = self.order_program()?;
-        let settings = self.order_settings()?;
-        if let settings::Standing::Due(settings::Due::Settings(due)) = &settings
-            && let Some(choice) = up.confirm.take_if(|_| settings::switches_confirm(due, &self.reports()))
-        {
-            self.report(Progress::Switching(choice));
-        }
-        // Whether to wait, and what remains otherwise.
-        let settings = match settings {
-            settings::Standing::InForce => None,
-            settings::Standing::LacksAuto => Some((false, Pending::Auto)),
-            _ => Some((true, Pending::Settings)),
-        };
-        let rights = match self.order_rights()? {
-            rights::Standing::InForce => None,
-            standing => Some((standing != rights::Standing::Outdated, Pending::Rights)),
-        };
-        let web = match self.order_policy()? {
-            rights::Standing::InForce => None,
-            standing => Some((standing != rights::Standing::Outdated, Pending::Web)),
-        };
-        let open = settings.into_iter().chain(rights).chain(web);
-        if (is_due || open.clone().any(|(waits, _)| waits))
-            && !self.outlasts(Condition::Waits(Wait::Ordered), ORDER_TIMEOUT)
-        {
+        let is_due = self.order_builds()?;
+        let settings = (self.order_settings()? != settings::Standing::InForce).then_some(Pending::Settings);
+        let rights = (self.order_rights()? != rights::Standing::InForce).then_some(Pending::Rights);
+        let web = (self.order_policy()? != rights::Standing::InForce).then_some(Pending::Web);
+        let open = Vec::from_iter(settings.into_iter().chain(rights).chain(web));
+        if (is_due || !open.is_empty()) && !self.outlasts(Condition::Waits(Wait::Ordered), ORDER_TIMEOUT) {
             return Err(Wait::Ordered.into());
         }
-        up.shortfalls.pending.extend(open.map(|(_, pending)| pending));
+        up.shortfalls.pending.extend(open);
         if up.renewal.outdated.is_empty() { Ok(()) } else { up.enter(Phase::Renew) }
     }
 

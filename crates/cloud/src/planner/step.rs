@@ -83,6 +83,8 @@ pub(crate) enum Step {
     },
     /// Stops all replicas but these.
     StopAllBut(BTreeSet<ReplicaId>),
+    /// Writes new stores for these builds, if an earlier release has written the present ones.
+    Convert(Builds),
     /// Selects the programs with which replicas start.
     Select(Runs),
     /// Deletes the copies of programs that are not selected.
@@ -196,6 +198,7 @@ impl fmt::Display for Step {
             Step::Finish => "finish the accepted commands",
             Step::Reverse { migration, .. } => return write!(f, "reverse migration `{migration}`"),
             Step::StopAllBut(_) => "stop the replicas",
+            Step::Convert(_) => "convert the stores",
             Step::Select(_) => "select the program",
             Step::DeletePrograms => "delete unused programs",
             Step::EraseAttempt => "erase the interrupted attempt",

@@ -38,12 +38,6 @@ const LINE_BYTES_MAX: u64 = 4096;
 
 const RESULT_BYTES_MAX: u64 = 1 << 20;
 
-/// Exit code of programs that do not know this command.
-const UNKNOWN: i32 = 2;
-
-/// A pack that does not know it says this instead.
-const UNKNOWN_TO_PACK: &str = "This program has the application of a service.";
-
 /// The lock of the service keeps other commands away. But an agent continues after its command has ended.
 static TURN: Mutex<()> = Mutex::const_new(());
 
@@ -58,7 +52,7 @@ pub struct Compare {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum NotCompared {
-    #[error("the {0} cannot compare replies: it was not built with release 0.3.0 of SMRCloud or a later one")]
+    #[error("the {0} cannot compare replies: it has an earlier release of SMRCloud")]
     Outdated(Side),
     #[error("the {side} fails: {}", one_line(.why))]
     Fails { side: Side, why: String },
@@ -126,9 +120,6 @@ async fn run(side: Side, command: &mut Command) -> Result<(), NotCompared> {
     let status = child.wait().await.map_err(|error| fails(error.to_string()))?;
     match status.code() {
         Some(0) => Ok(()),
-        Some(code) if code == UNKNOWN || said.starts_with(UNKNOWN_TO_PACK) => {
-            Err(NotCompared::Outdated(side))
-        }
         Some(_) if !said.is_empty() => Err(fails(said)),
         None if status.signal() == Some(Signal::KILL.as_raw()) => Err(NotCompared::Killed(side)),
         _ => Err(fails(format!("it ended with {status}"))),
@@ -152,11 +143,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_program_of_an_earlier_release_is_distinguished_from_one_that_fails() {
+    async fn a_program_that_is_killed_is_distinguished_from_one_that_fails() {
         let ran = async |script: &str| run(Side::Next, Command::new("sh").args(["-c", script])).await;
-        for script in ["exit 2", &format!("echo '{UNKNOWN_TO_PACK}' >&2; exit 1")] {
-            assert_eq!(ran(script).await, Err(NotCompared::Outdated(Side::Next)));
-        }
         assert_eq!(ran("kill -KILL $$").await, Err(NotCompared::Killed(Side::Next)));
         let failed = ran("echo noise >&2; echo why >&2; exit 1").await.unwrap_err();
         assert_eq!(failed.to_string(), "the new program fails: why");

@@ -34,16 +34,13 @@ const POLL: Duration = Duration::from_millis(10);
 /// Longer lines of a program's output are read in parts.
 const LINE_BYTES_MAX: u64 = 8 << 20;
 
-/// Exit code of programs that do not know this command, because they were built with an earlier release.
-const UNKNOWN: i32 = 2;
-
 /// The rehearsals of this process, by the directories of their replicas.
 static UNDER_WAY: Mutex<BTreeMap<PathBuf, watch::Receiver<Advance>>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Rehearsal {
-    /// The program can continue, or it was built with an earlier release and cannot try.
+    /// The program can continue.
     Passed,
     /// The program can continue, but differs from the state.
     PassedWith(Found),
@@ -68,7 +65,7 @@ impl Rehearsal {
     }
 }
 
-/// All that a program says about the state. Programs and agents of earlier releases give no report.
+/// All that a program says about the state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Found {
     #[serde(flatten)]
@@ -100,7 +97,6 @@ pub enum Stage {
     Reversed,
 }
 
-/// An earlier release names no stage.
 impl Default for Stage {
     fn default() -> Stage {
         Stage::Newest { covers: Slot(0) }
@@ -180,7 +176,7 @@ async fn run(
     let output = output.map_err(|error| error.to_string())?;
     match output.status.code() {
         Some(0) if found != Found::default() => Ok(Rehearsal::PassedWith(found)),
-        Some(0 | UNKNOWN) => Ok(Rehearsal::Passed),
+        Some(0) => Ok(Rehearsal::Passed),
         Some(code) if code == i32::from(NO_STATE) => Ok(Rehearsal::NoState),
         Some(code) if code == i32::from(MUST_REVERSE) => Ok(Rehearsal::Reverses { migration: last }),
         code => {

@@ -171,6 +171,7 @@ impl Executor for Administrator<'_> {
                 let (took, fitness) = (began.elapsed(), self.fitness(builds, current)?);
                 return Ok(Outcome::Rehearsed { rehearsal, took, fitness });
             }
+            Step::Convert(builds) => self.convert(record, builds).await?,
             Step::Checkpoint => {
                 self.take_checkpoint(record).await.ok_or(DeployError::Unfinished)?;
             }
@@ -193,6 +194,9 @@ impl Executor for Administrator<'_> {
                 stop_all(provider, &record.handles_without(spared), RELEASE_STOP_TIMEOUT).await?;
             }
             Step::Select(runs) => {
+                if !runs.replaces {
+                    self.discard_converted(record)?;
+                }
                 let is_there =
                     |before: &Before| before.program.all().all(|build| programs.file(build).is_ok());
                 programs.select(&Runs { before: runs.before.clone().filter(is_there), ..runs.clone() })?;
@@ -204,7 +208,7 @@ impl Executor for Administrator<'_> {
                 }
                 // This command may just have completed an interrupted release, to which a rollback returns.
                 if runs.staged.is_some() {
-                    super::release_list::note(service, provider, self.options.program.rollback_to()).await;
+                    super::release_list::note(service, self.options.program.rollback_to());
                 }
             }
             Step::DeletePrograms => {

@@ -29,17 +29,15 @@ const NAME_CHARS_MAX: usize = 64;
 
 pub(super) struct Started {
     pub(super) name: String,
-    pub(super) declared: Declared,
-    pub(super) has_own_snapshot: bool,
+    /// `None` if the program gives none.
+    pub(super) declared: Option<Declared>,
     /// Says that the packages do not fit the machine.
     pub(super) warning: Option<String>,
 }
 
 impl Started {
-    pub(super) fn new(name: String, declared: Declared, stderr: &[u8]) -> Started {
-        let has_own_snapshot =
-            String::from_utf8_lossy(stderr).lines().any(|line| line == atomicity::OWN_SNAPSHOT);
-        Started { name, declared, has_own_snapshot, warning: warning(stderr) }
+    pub(super) fn new(name: String, declared: Option<Declared>, stderr: &[u8]) -> Started {
+        Started { name, declared, warning: warning(stderr) }
     }
 }
 
@@ -103,6 +101,8 @@ fn answer_of(output: &Output) -> Result<Started, String> {
 fn pack_answer(output: &[u8], stderr: &[u8]) -> Result<Started, String> {
     let output = String::from_utf8_lossy(output);
     let (name, declared) = Declared::split(&output);
+    // A program without a declaration may have printed more.
+    let name = if declared.is_some() { name } else { name.lines().next().unwrap_or_default() };
     let answer = printed_name(name.as_bytes()).map(|name| Started::new(name, declared, stderr));
     answer.ok_or_else(|| format!("its name must have 1 to {NAME_CHARS_MAX} printable characters"))
 }
@@ -126,7 +126,7 @@ pub(crate) async fn check_pod_image(place: &Place) -> Result<(), ProviderError> 
 
 /// Checks that the application of a pack starts at a place, or else on this machine. The caller holds the
 /// lock of the service.
-pub(super) async fn check_machine(
+pub(crate) async fn check_machine(
     service: &ServiceDir,
     place: Option<&Place>,
     pack: &Path,

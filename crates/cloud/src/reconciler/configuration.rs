@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use smr_node::operator::{Client, OperatorError};
+use smr_node::operator::Client;
 use smr_node::threads;
 use smr_pack::confinement::Limits;
-use smr_plan::{Application, Blueprint};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::start::{command_threads, cores_here};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, running};
 use crate::provider::machine::Request;
-use crate::state::blueprint::{is_away, is_on_disk};
+use crate::state::blueprint::is_away;
 use crate::state::error::{DeployError, NotConfigured};
 use crate::state::local::local;
 use crate::state::record::Record;
@@ -20,7 +19,7 @@ use crate::state::record_store::RecordStore;
 
 impl Administrator<'_> {
     /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has
-    /// read them at its start, so it need not answer; but its program may be too old to know them.
+    /// read them at its start, so it need not answer.
     pub(super) async fn configure(
         &self,
         record: &mut Record,
@@ -34,11 +33,7 @@ impl Administrator<'_> {
         let send = move |mut client: Client| async move {
             client.adapt(values).await?;
             let Some(addresses) = addresses else { return Ok(false) };
-            match client.addresses(addresses).await {
-                // Earlier releases read them in a file.
-                Err(error) if error.is_unknown() => Ok(true),
-                sent => sent.map(|()| true),
-            }
+            client.addresses(addresses).await.map(|()| true)
         };
         let mut not_configured = Vec::new();
         for (replica, sent) in
@@ -49,9 +44,9 @@ impl Administrator<'_> {
                     record.unconfigured.remove(&replica);
                     record.lacks_addresses.retain(|other| *other != replica || !has_addresses);
                 }
-                Err(error) if error.is_unknown() || record.unconfigured.contains(&replica) => {
+                Err(error) if record.unconfigured.contains(&replica) => {
                     record.unconfigured.insert(replica);
-                    not_configured.push(NotConfigured { replica, why: why(&error, &record.blueprint) });
+                    not_configured.push(NotConfigured { replica, why: error.to_string() });
                 }
                 Err(_) => {}
             }
@@ -107,54 +102,5 @@ impl Administrator<'_> {
         if record != before {
             let _ = self.service.keep(record);
         }
-    }
-}
-
-fn why(error: &OperatorError, blueprint: &Blueprint) -> String {
-    if !error.is_unknown() {
-        return error.to_string();
-    }
-    let help = match &blueprint.application {
-        _ if !is_on_disk(blueprint) => {
-            "A service in memory keeps its program until `smrcloud down`, which deletes its state"
-        }
-        Application::Builtin(_) | Application::Command(_) | Application::Image(_) => {
-            "`smrcloud up` has it run this release"
-        }
-        Application::Program(_) => {
-            "Build its program with this release, then `smrcloud up` has the service run it"
-        }
-    };
-    let lacks = if error.to_string().contains("`settings`,") {
-        "[settings] and keeps the service's own"
-    } else {
-        "[access] and lets in all clients"
-    };
-    format!("it runs an earlier release, which does not know {lacks}. {help}")
-}
-
-#[cfg(test)]
-mod tests {
-    use smr_crypto::PublicKey;
-    use smr_plan::Clients;
-
-    use super::*;
-    use crate::state::service::tests::blueprint;
-
-    #[test]
-    fn only_an_unknown_question_is_taken_for_an_earlier_release() {
-        let listed = |seed| {
-            let mut listed = blueprint("kv", 1);
-            listed.clients = Some(Clients::Listed([PublicKey([seed; 32])].into()));
-            listed
-        };
-        let why = |refused: &str, blueprint| why(&OperatorError::Refused(refused.to_owned()), &blueprint);
-        let unknown = "unknown variant `access`, expected one of `status`, `service`";
-        assert!(why(unknown, listed(1)).contains("until `smrcloud down`, which deletes its state"));
-        let mut on_disk = listed(1);
-        on_disk.durability = smr_plan::Durability::Disk;
-        assert!(why(unknown, on_disk).contains("`smrcloud up` has it run this release"));
-        let busy = "too many administrators are connected; try again later";
-        assert!(why(busy, listed(1)).ends_with(busy));
     }
 }

@@ -21,7 +21,7 @@ use crate::state::builds::Builds;
 use crate::state::error::DeployError;
 use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
-use crate::state::rules::{changes, next_rules};
+use crate::state::secret::next_secret;
 use crate::state::service::ServiceDir;
 
 const NAME_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,7 +76,7 @@ impl Described {
         Ok(described)
     }
 
-    /// Writes packs into `dir`, which no other process may use. They have the rules of the next release of
+    /// Writes packs into `dir`, which no other process may use. They have the secret of
     /// `service`, which need not exist. They are asked on this machine only, so no place is changed.
     pub(crate) async fn packed_in(
         dir: &Path,
@@ -97,22 +97,17 @@ impl Described {
     ) -> Result<Described, PackError> {
         let application = blueprint.application.clone();
         let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
-        let rules = next_rules(service, blueprint.rules);
+        let secret = Some(next_secret(service));
         let (mut files, mut warnings) = (Vec::new(), Vec::new());
-        for (build, source) in
-            Source::all(service.home(), blueprint, options, rules).await?.into_iter().enumerate()
+        for (build, source) in Source::all(service.home(), blueprint, options).await?.into_iter().enumerate()
         {
             warnings.extend(source.warnings(current.get(build)));
             files.push(source.into_file(
                 &current,
                 &options.machine.binary,
-                rules,
+                secret,
                 dir.join(build.to_string()),
             )?);
-        }
-        let rules_of = |packs: &[PathBuf]| Some(Pack::open(packs.first()?).ok()?.rules);
-        if let Some((current, next)) = rules_of(&current).zip(rules_of(&files)) {
-            warnings.extend(changes(current, next));
         }
         Ok(Described {
             files,
@@ -162,6 +157,9 @@ impl Described {
     pub(crate) async fn keep(&self, programs: &Programs, name: &str) -> Result<Builds, DeployError> {
         let mut kept = Vec::new();
         for (index, original) in self.files.iter().enumerate() {
+            if matches!(self.application, Application::Program(_)) && !self.are_known {
+                self.check_format(index, declared(original).await)?;
+            }
             let mut build = match self.syncing.get(&index).and_then(Syncing::digest) {
                 Some(digest) => programs.take(original, digest)?,
                 None => programs.add(original)?,
@@ -186,18 +184,22 @@ impl Described {
 
     async fn ask_build(&self, build: usize, file: &Path) -> Result<Answer, DeployError> {
         let mut warnings = Vec::new();
-        let Started { name, declared, has_own_snapshot, .. } = match (&self.packing, &self.application) {
+        let Started { name, declared, .. } = match (&self.packing, &self.application) {
             (Some(dir), _) => self.ask_in_each_image(build, file, dir, &mut warnings).await?,
-            (None, Application::Builtin(name)) => Started::new(name.clone(), Declared::NotAtomic, &[]),
-            (None, application) => declared(application_name(application, file).await?, file).await,
+            (None, Application::Builtin(name)) => Started::new(name.clone(), Some(Declared::PLAIN), &[]),
+            (None, application) => {
+                let name = application_name(application, file).await?;
+                Started::new(name, declared(file).await, &[])
+            }
         };
-        warnings.extend(self.snapshot_warning.clone().filter(|_| has_own_snapshot));
+        let declared = self.check_format(build, declared)?;
+        warnings.extend(self.snapshot_warning.clone().filter(|_| declared.has_own_snapshot));
         let atomicity = match declared {
-            Declared::AtomicWithOwnSnapshot => {
+            Declared { is_atomic: true, has_own_snapshot: true, .. } => {
                 return Err(DeployError::AtomicWithOwnSnapshot { program: self.shown(build) });
             }
-            Declared::Atomic => Atomicity::Atomic,
-            _ => Atomicity::NotAtomic,
+            Declared { is_atomic: true, .. } => Atomicity::Atomic,
+            Declared { is_atomic: false, .. } => Atomicity::NotAtomic,
         };
         Ok(Answer { name, atomicity, warnings })
     }
@@ -233,6 +235,12 @@ impl Described {
             Some(answer) => Ok(answer),
             None => here().await,
         }
+    }
+
+    /// A Rust program contains its replica, and an operator may be handed the pack of another `smrcloud`.
+    fn check_format(&self, build: usize, declared: Option<Declared>) -> Result<Declared, DeployError> {
+        let current = declared.filter(|declared| !smr_migrate::is_outdated(declared.format));
+        current.ok_or_else(|| DeployError::OutdatedProgram { program: self.shown(build) })
     }
 
     /// A build as its user knows it.
@@ -280,12 +288,13 @@ async fn application_name(application: &Application, program: &Path) -> Result<S
 
 /// Whether a program is atomic, and whether it has its own `snapshot`. It creates its application for the
 /// answer, which may work only on the machines of its replicas. So a failure is no error here.
-async fn declared(name: String, program: &Path) -> Started {
-    let Ok(Ok(output)) = timeout(NAME_TIMEOUT, spawn::output(asking(program).arg(atomicity::FLAG))).await
-    else {
-        return Started::new(name, Declared::NotAtomic, &[]);
-    };
-    Started::new(name, Declared::split(&String::from_utf8_lossy(&output.stdout)).1, &output.stderr)
+async fn declared(program: &Path) -> Option<Declared> {
+    match timeout(NAME_TIMEOUT, spawn::output(asking(program).arg(atomicity::FLAG))).await {
+        Ok(Ok(output)) if output.status.success() => {
+            Declared::split(&String::from_utf8_lossy(&output.stdout)).1
+        }
+        _ => Some(Declared::PLAIN),
+    }
 }
 
 pub(super) fn is_script(program: &Path) -> Result<bool, FileError> {

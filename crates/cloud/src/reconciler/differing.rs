@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use smr_plan::Blueprint;
-use smr_replica::Version;
 use smr_replica::vitals::RiskKind;
 use smr_wire::client::FaultModel;
 use tokio::time::sleep;
 
 use super::administrator::Administrator;
 use crate::inventory::collection::look;
-use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::risks::Risk;
 use crate::inventory::stalls::common_state;
 use crate::state::error::DeployError;
@@ -36,7 +34,7 @@ impl Administrator<'_> {
         loop {
             sleep(LOOK).await;
             if let Ok(replicas) = look(self.service, record, self.provider, self.ask_timeout).await
-                && !adopts_by_itself(&record.blueprint, &replicas)
+                && !adopts_by_itself(&record.blueprint)
                 && Risk::all(&record.blueprint, &replicas).iter().any(|it| it.kind == RiskKind::StatesDiffer)
             {
                 return DeployError::StatesDiffer { cure: common_state(&record.blueprint, &replicas) };
@@ -45,8 +43,6 @@ impl Administrator<'_> {
     }
 }
 
-fn adopts_by_itself(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> bool {
-    blueprint.against == FaultModel::Crash
-        && blueprint.confirms()
-        && statuses(replicas).any(|status| status.version >= Version::V0_4_0)
+fn adopts_by_itself(blueprint: &Blueprint) -> bool {
+    blueprint.against == FaultModel::Crash && blueprint.confirms()
 }

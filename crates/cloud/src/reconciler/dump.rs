@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use smr_node::operator::{Client, OperatorError};
 use smr_plan::ServiceName;
-use smr_replica::Version;
 use smr_wire::ReplicaId;
 
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, check_current, places};
@@ -34,12 +33,10 @@ pub(crate) async fn dump(
         return Ok(());
     }
     let is_needed = |replica| needed.contains(&replica);
-    // A replica with a dump cannot continue, so first find out whether all take the order.
+    // A replica with a dump cannot continue, so first find out whether all answer.
     let status = |mut client: Client| async move { client.status().await };
     for (replica, answer) in ask_all(service, &record, ASK_TIMEOUT, is_needed, status).await? {
-        if answer.map_err(|why| DumpError::Silent { replica, why })?.follows < Version::V0_4_0 {
-            return Err(DumpError::Outdated { name: name(), replica });
-        }
+        answer.map_err(|why| DumpError::Silent { replica, why })?;
     }
     let was_dumped = std::mem::replace(&mut record.is_dumped, true);
     service.keep(&record)?;
@@ -74,11 +71,6 @@ pub enum DumpError {
          `--without {replica}` counts it as lost"
     )]
     Silent { replica: ReplicaId, why: OperatorError },
-    #[error(
-        "{name} has its state in memory, and replica {replica} runs an earlier release, which cannot write it to \
-         disk. Nothing was changed. Read out its data if it still answers, or restore a backup"
-    )]
-    Outdated { name: ServiceName, replica: ReplicaId },
     #[error(
         "replica {replica} has not written its state to disk: {why}. Nothing is lost, but replicas that have \
          written theirs answer no client again. Repeat this when its disk has room, or with `--without {replica}`"

@@ -9,7 +9,7 @@ use smr_crypto::{IdentityKey, PublicKey};
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{NodeStatus, Public};
 use smr_replica::confirmation::Interrupted;
-use smr_replica::{CheckpointOrder, Interruption, Reversal, Version};
+use smr_replica::{CheckpointOrder, Interruption, Reversal};
 use smr_transport::tls::ChannelKey;
 use smr_wire::{ServiceId, Slot};
 use tokio::sync::watch;
@@ -150,13 +150,13 @@ impl Finisher {
     fn order(&self, member: &Public, status: NodeStatus) -> Option<Order> {
         let mut statuses = self.statuses.lock().expect("no holder panics");
         statuses.insert(member.identity, status);
-        checkpoint_order(self.signer.as_ref()?, Reports::new(statuses.values(), self.faults))
+        checkpoint_order(self.signer.as_ref()?, &Reports::new(statuses.values(), self.faults))
     }
 
     fn interruption(&self) -> Option<Interruption> {
         let signer = self.signer.as_ref().filter(|_| Instant::now() >= self.interrupts_at)?;
         let statuses = self.statuses.lock().expect("no holder panics");
-        interruption(signer, Reports::new(statuses.values(), self.faults), Interrupted::AreRefused)
+        interruption(signer, &Reports::new(statuses.values(), self.faults), Interrupted::AreRefused)
     }
 }
 
@@ -185,30 +185,33 @@ async fn follow(
         if let Some(order) = finisher.order(member, status).filter(|_| !is_finished) {
             client.order(order).await?;
             if let Some(interruption) = finisher.interruption() {
-                client.submit(interruption).await?;
+                interrupt(&mut client, interruption).await?;
             }
         }
         sleep(LOOK).await;
     }
 }
 
+/// A replica that waits for its upgrade may not know the order. It then has no command that could be aborted.
+pub(super) async fn interrupt(client: &mut Client, order: Interruption) -> Result<(), OperatorError> {
+    client.submit(order).await.or_else(|error| if error.is_unknown() { Ok(()) } else { Err(error) })
+}
+
 /// The administrator's key, and the service for which it signs.
 pub(crate) type Signer = (IdentityKey, ServiceId);
 
-/// Lets the service take a checkpoint at once. `None` if too few replicas know the order.
-pub(crate) fn checkpoint_order((key, service): &Signer, reports: Reports<'_>) -> Option<Order> {
-    let reports = reports.only(|status| status.version >= Version::V0_2_0);
+/// Lets the service take a checkpoint at once. `None` if too few replicas report.
+pub(crate) fn checkpoint_order((key, service): &Signer, reports: &Reports<'_>) -> Option<Order> {
     let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
-    Some(Order::Checkpoint(CheckpointOrder::sign(key, *service, last)))
+    Some(Order::Signed(CheckpointOrder::sign(key, *service, last).into()))
 }
 
-/// Lets the service abort the commands that delay a checkpoint. `None` if too few replicas know the order.
+/// Lets the service abort the commands that delay a checkpoint. `None` if too few replicas report.
 pub(super) fn interruption(
     (key, service): &Signer,
-    reports: Reports<'_>,
+    reports: &Reports<'_>,
     tasks: Interrupted,
 ) -> Option<Interruption> {
-    let reports = reports.only(|status| status.version >= Version::V0_4_0);
     let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
     Some(Interruption::sign(key, *service, last, tasks))
 }
@@ -268,19 +271,15 @@ mod tests {
             serde_json::from_value(json!({ "released": released, "checkpoint": slot, "command": slot }))
                 .unwrap()
         };
-        let ordered = |claimed, version| {
+        let ordered = |claimed| {
             let replicas = four_with(|status| {
-                let (slot, version) =
-                    if status.replica.0 == 0 { (claimed, version) } else { (8, Version::LATEST) };
-                (status.programs, status.version) = (after_checkpoint(Slot(slot)), version);
+                status.programs = after_checkpoint(Slot(if status.replica.0 == 0 { claimed } else { 8 }));
             });
-            match checkpoint_order(&signer, Reports::of(&replicas, 1)) {
-                Some(Order::Checkpoint(order)) => Some(order.last),
+            match checkpoint_order(&signer, &Reports::of(&replicas, 1)) {
+                Some(Order::Signed(smr_replica::Order::Checkpoint(order))) => Some(order.last),
                 _ => None,
             }
         };
-        for (claimed, version) in [(1000, Version::LATEST), (0, Version::LATEST), (8, Version::V0_1_0)] {
-            assert_eq!(ordered(claimed, version), Some(Slot(8)));
-        }
+        assert_eq!([1000, 0].map(ordered), [Some(Slot(8)); 2]);
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use smr_crypto::{Digest, IdentityKey};
 use smr_node::operator::Client;
+use smr_replica::Order;
 use smr_replica::vitals::Vitals;
-use smr_replica::{Order, Version};
 use smr_wire::ServiceId;
 use tokio::time::{Instant, sleep};
 
@@ -33,15 +33,14 @@ impl<'a> Sender<'a> {
         Sender { service, record, limit: FIRST_LIMIT }
     }
 
-    /// The vitals of n-f replicas or more, of a service that takes such orders.
+    /// The vitals of n-f replicas or more.
     pub(crate) async fn vitals(&mut self) -> Result<Vec<Vitals>, OrderError> {
         let needed = needed(&self.record.blueprint);
         loop {
             let is_last = self.limit == ASK_TIMEOUT;
             let reports = self.round(None).await?;
             if reports.len() >= needed {
-                next(&last_orders(&reports), self.record.blueprint.faults, None)?;
-                return Ok(reports.into_iter().map(|(_, vitals)| vitals).collect());
+                return Ok(reports);
             }
             if is_last {
                 return Err(OrderError::TooFew { answer: reports.len(), needed });
@@ -70,15 +69,12 @@ impl<'a> Sender<'a> {
         Err(OrderError::Unconfirmed)
     }
 
-    pub(super) async fn round(
-        &mut self,
-        pending: Option<Order>,
-    ) -> Result<Vec<(Version, Vitals)>, ServiceError> {
+    pub(super) async fn round(&mut self, pending: Option<Order>) -> Result<Vec<Vitals>, ServiceError> {
         let question = move |mut client: Client| async move {
             if let Some(order) = pending {
                 client.submit(order).await?;
             }
-            client.report().await.map(|(status, vitals)| (status.version, vitals))
+            client.status().await.map(|status| status.vitals)
         };
         let answers = ask_all(self.service, self.record, self.limit, |_| true, question).await?;
         let reports: Vec<_> = answers.into_iter().filter_map(|(_, answer)| answer.ok()).collect();
@@ -94,8 +90,6 @@ impl<'a> Sender<'a> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
-    #[error("the service behaves as under {0}, which has no such order: upgrade it with `smrcloud up`")]
-    NotUpgraded(Version),
     #[error(
         "only {answer} replicas answer, and an order needs {needed}: `smrcloud status` says why, and \
          `smrcloud up` starts a stopped service"
@@ -120,15 +114,14 @@ enum Next {
     Done(u32),
 }
 
-/// `reports` has the version and the last order of each replica that answers.
-fn next(reports: &[(Version, OrderId)], faults: u16, own: Option<OrderId>) -> Result<Next, OrderError> {
+/// `reports` has the last order of each replica that answers.
+fn next(reports: &[OrderId], faults: u16, own: Option<OrderId>) -> Result<Next, OrderError> {
     let is_confirmed = |report: &&_| reports.iter().filter(|other| other == report).count() > faults.into();
-    let Some(&(version, last @ (number, _))) = reports.iter().filter(is_confirmed).max() else {
+    let Some(&(number, digest)) = reports.iter().filter(is_confirmed).max() else {
         return Ok(Next::Wait);
     };
     match own {
-        None if version < Version::V0_4_0 => Err(OrderError::NotUpgraded(version)),
-        Some(own) if own == last => Ok(Next::Done(number)),
+        Some(own) if own == (number, digest) => Ok(Next::Done(number)),
         Some((own, _)) if own > number => Ok(Next::Wait),
         // Later orders hide whether this one took effect, and it must not take effect twice.
         Some((own, _)) if own < number => Err(OrderError::Unconfirmed),
@@ -136,8 +129,8 @@ fn next(reports: &[(Version, OrderId)], faults: u16, own: Option<OrderId>) -> Re
     }
 }
 
-fn last_orders(reports: &[(Version, Vitals)]) -> Vec<(Version, OrderId)> {
-    reports.iter().map(|(version, vitals)| (*version, vitals.timer_order)).collect()
+fn last_orders(reports: &[Vitals]) -> Vec<OrderId> {
+    reports.iter().map(|vitals| vitals.timer_order).collect()
 }
 
 #[cfg(test)]
@@ -148,12 +141,11 @@ mod tests {
     fn an_order_is_signed_again_only_if_another_one_has_its_number() {
         let [earlier, own, rival, later] =
             [(4, 0), (5, 1), (5, 2), (6, 3)].map(|(at, it)| (at, Digest([it; 32])));
-        let after = |last: [OrderId; 3], own| next(&last.map(|last| (Version::LATEST, last)), 1, own).ok();
+        let after = |last: [OrderId; 3], own| next(&last, 1, own).ok();
         assert_eq!(after([earlier, earlier, later], None), Some(Next::Sign(5)));
         assert_eq!(after([earlier, earlier, own], Some(own)), Some(Next::Wait));
         assert_eq!(after([earlier, own, own], Some(own)), Some(Next::Done(5)));
         assert_eq!(after([rival; 3], Some(own)), Some(Next::Sign(6)));
         assert_eq!(after([later; 3], Some(own)), None);
-        assert!(next(&[(Version::V0_3_0, earlier)], 0, None).is_err());
     }
 }

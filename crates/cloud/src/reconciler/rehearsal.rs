@@ -20,7 +20,7 @@ use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 
 use super::administrator::Administrator;
-use super::finish::{INTERRUPT_AFTER, checkpoint_order, interruption};
+use super::finish::{INTERRUPT_AFTER, checkpoint_order, interrupt, interruption};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::inventory::reports::Reports;
 use crate::planner::news::Progress;
@@ -42,7 +42,7 @@ const POLL: Duration = Duration::from_millis(10);
 /// Pause between two reports of progress.
 const PROGRESS_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long a machine may give no such report. An agent of release 0.3.0 gives none, and has this limit.
+/// How long a machine may give no such report. An agent that waits for its upgrade may give none.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// The sentences of a report that may point to a mistake. Its names come from a program.
@@ -324,10 +324,10 @@ impl Administrator<'_> {
                 return None;
             }
             let reports = Reports::new(statuses.iter().map(|(_, status)| status), faults);
-            order = checkpoint_order(&signer, reports.clone());
+            order = checkpoint_order(&signer, &reports);
             // One order aborts once, so a long command that is correct can end afterwards.
             if abort.is_none() && began.elapsed() >= INTERRUPT_AFTER {
-                abort = interruption(&signer, reports, Interrupted::RunAgain);
+                abort = interruption(&signer, &reports, Interrupted::RunAgain);
             }
             sleep(POLL).await;
         }
@@ -345,7 +345,7 @@ async fn look(
         client.order(order).await?;
     }
     if let Some(abort) = abort {
-        client.submit(abort).await?;
+        interrupt(client, abort).await?;
     }
     Ok((client.status().await?, client.snapshot(Slot(0)).await?.marked))
 }

@@ -41,9 +41,9 @@ pub(crate) async fn reverse(
     false
 }
 
-/// Whether checkpoints have a reversed state now. Replicas before release 0.4.0 do not report it.
+/// Whether checkpoints have a reversed state now.
 pub(crate) async fn is_reversed(service: &ServiceDir, record: &Record) -> Option<bool> {
-    let question = |mut client: Client| async move { client.report().await.map(|(_, it)| it.is_reversed) };
+    let question = |mut client: Client| async move { client.status().await.map(|it| it.vitals.is_reversed) };
     let answers = ask_all(service, record, ASK_TIMEOUT, |_| true, question).await.ok()?;
     reached(answers.into_iter().filter_map(|(_, answer)| answer.ok()?), record.blueprint.faults.into())
 }

@@ -11,12 +11,12 @@ use smr_node::program::digest;
 use smr_os::files::FileError;
 use smr_pack::{Draft, Pack, PackError, Packer, confinement, is_confined, upload};
 use smr_plan::{Application, Backups, Blueprint, Place};
-use smr_sdk_host::Rules;
+use smr_sdk_host::Secret;
 
 use crate::state::blueprint::is_on_disk;
 use crate::state::options::{DeployOptions, ProgramSource};
 use crate::state::programs::Programs;
-use crate::state::rules::next_rules;
+use crate::state::secret::next_secret;
 use crate::state::service::ServiceDir;
 
 pub(super) enum Source {
@@ -24,7 +24,7 @@ pub(super) enum Source {
     Draft(Box<Draft>),
     /// A pack whose application gets the current `smrcloud`.
     Earlier(PathBuf),
-    /// A pack that gets the rules of the service.
+    /// A pack that gets the secret of the service.
     HandedOver(Box<Pack>),
 }
 
@@ -34,7 +34,6 @@ impl Source {
         home: &Path,
         blueprint: &Blueprint,
         options: &DeployOptions,
-        rules: Rules,
     ) -> Result<Vec<Source>, PackError> {
         if blueprint.is_confined {
             if blueprint.application.is_separate() {
@@ -83,7 +82,7 @@ impl Source {
                         draft => draft?,
                     }))
                 }
-                Application::Image(name) => Source::Draft(Box::new(packer.image(&name, rules).await?)),
+                Application::Image(name) => Source::Draft(Box::new(packer.image(&name).await?)),
             });
         }
         Ok(sources)
@@ -91,7 +90,7 @@ impl Source {
 
     fn handed_over(file: &Path) -> Result<Source, PackError> {
         let pack = Pack::open(file).map_err(|error| FileError::io(file, error))?;
-        Ok(if pack.takes_rules { Source::HandedOver(Box::new(pack)) } else { Source::File(file.to_owned()) })
+        Ok(Source::HandedOver(Box::new(pack)))
     }
 
     /// `current` is the executable that runs this build now.
@@ -108,22 +107,22 @@ impl Source {
     }
 
     /// The executable: one of the `current` ones if that has the same pack, and else a new one at `to`.
-    /// An earlier release keeps its own rules.
+    /// An earlier release keeps its own secret.
     pub(super) fn into_file(
         self,
         current: &[PathBuf],
         binary: &Path,
-        rules: Rules,
+        secret: Option<Secret>,
         to: PathBuf,
     ) -> Result<PathBuf, PackError> {
         match self {
             Source::File(file) => Ok(file),
-            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary, rules)) {
+            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary, secret)) {
                 Some(pack) => Ok(pack.clone()),
-                None => draft.write(binary, rules, current, &to).map(|()| to),
+                None => draft.write(binary, secret, current, &to).map(|()| to),
             },
             Source::HandedOver(pack) => {
-                pack.write_under(rules, &to).map_err(|error| FileError::io(&to, error))?;
+                pack.write_with_secret(secret, &to).map_err(|error| FileError::io(&to, error))?;
                 Ok(to)
             }
             Source::Earlier(pack) => match Pack::open(&pack).and_then(|pack| pack.repack(binary, &to)) {
@@ -163,14 +162,16 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     if options.program.rollback_to().is_some() {
         return is_on_disk(blueprint);
     }
-    let rules = next_rules(service, blueprint.rules);
+    let secret = Some(next_secret(service));
     // The attempt to release it reports the error.
-    let Ok(sources) = Source::all(service.home(), blueprint, options, rules).await else { return true };
+    let Ok(sources) = Source::all(service.home(), blueprint, options).await else { return true };
     let programs = Programs::of(service);
-    let Ok(Some(runs)) = programs.runs() else { return false };
+    let Ok(runs) = programs.runs() else { return false };
+    // Its replicas run the executable of an earlier release, or an unknown one.
+    let Some(runs) = runs else { return is_on_disk(blueprint) };
     let differs = |(source, current): (&Source, Digest)| match source {
-        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.machine.binary, rules),
-        Source::HandedOver(pack) => !pack.is_in(&programs.path(current), rules),
+        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.machine.binary, secret),
+        Source::HandedOver(pack) => !pack.is_in(&programs.path(current), secret),
         Source::Earlier(pack) => {
             !Pack::open(pack).and_then(|it| it.begins_with(&options.machine.binary)).unwrap_or(false)
         }
@@ -211,26 +212,16 @@ mod tests {
             blueprint.places.iter_mut().for_each(|place| place.image = Some("python".to_owned()));
             let builds = vec![vec![program.to_owned()]];
             blueprint.application = Application::Command(Commands { builds, ..Commands::default() });
-            let source = Source::all(dir.path(), &blueprint, &options, Rules::ALL).await.ok()?.remove(0);
+            let source = Source::all(dir.path(), &blueprint, &options).await.ok()?.remove(0);
             let pack = source.into_file(
                 &[],
                 &options.machine.binary,
-                Rules::ALL,
+                None,
                 dir.path().join(format!("{program}-{places}")),
             );
             Some(digest(&pack.unwrap()).unwrap())
         };
         assert_eq!(packed("sh", "").await.unwrap(), packed("sh", "a").await.unwrap());
         assert!(packed("not-installed", "").await.is_none() && packed("not-installed", "a").await.is_some());
-    }
-
-    #[test]
-    fn a_pack_that_release_0_3_0_hands_over_gets_no_rules() {
-        let (dir, manifest) = (tempfile::tempdir().unwrap(), br#"{"image":{"id":"sha256:1"}}"#);
-        let pack = [&manifest[..], &[0; 8], &(manifest.len() as u64).to_le_bytes(), b"smrpack1"].concat();
-        let [handed, next] = ["handed", "next"].map(|name| dir.path().join(name));
-        std::fs::write(&handed, &pack).unwrap();
-        let file = Source::handed_over(&handed).unwrap().into_file(&[], &handed, Rules::ALL, next);
-        assert_eq!(std::fs::read(file.unwrap()).unwrap(), pack);
     }
 }

@@ -19,14 +19,24 @@ use crate::state::record::Record;
 impl Administrator<'_> {
     /// After the rehearsal of the `next` builds.
     pub(super) fn fitness(&self, next: &Builds, current: &Builds) -> Result<Fitness, DeployError> {
-        let file = Programs::of(self.service).file(next.of_replica(0))?;
+        let programs = Programs::of(self.service);
+        if current.is_outdated() {
+            let lacks_current = !current.all().all(|build| programs.file(build).is_ok_and(|it| it.exists()));
+            return Ok(Fitness { lacks_current, ..Fitness::default() });
+        }
+        let file = programs.file(next.of_replica(0))?;
         // A script starts another file than the log would name.
         let Some(report) = self.report.as_ref().filter(|_| !is_script(&file).unwrap_or(true)) else {
             return Ok(Fitness::default());
         };
         let conversions = report.migrations.iter().filter(|it| it.kind == MigrationKind::Convert);
         let rows = conversions.map(|conversion| conversion.rows).sum();
-        Ok(Fitness { pause_ms: report.pause_ms, rows, repacked: self.repacked(current, &file)? })
+        Ok(Fitness {
+            pause_ms: report.pause_ms,
+            rows,
+            repacked: self.repacked(current, &file)?,
+            lacks_current: false,
+        })
     }
 
     /// Gives the machine of a replica the programs between which that follows the log.
@@ -41,11 +51,10 @@ impl Administrator<'_> {
         Ok(self.provider.request(&record.replicas[replica.index()].handle, Request::Deliver(files)).await?)
     }
 
-    /// See [`Fitness::repacked`]. Packs before release 0.4.0 need none, because their replicas have to stop.
+    /// See [`Fitness::repacked`].
     fn repacked(&self, current: &Builds, next: &Path) -> Result<Option<Builds>, FileError> {
         let programs = Programs::of(self.service);
-        let open =
-            |build: &Program| Pack::open(&programs.path(build.digest)).ok().filter(|it| it.takes_rules);
+        let open = |build: &Program| Pack::open(&programs.path(build.digest)).ok();
         let (Ok(runtime), Some(packs)) =
             (Pack::open(next), current.all().map(open).collect::<Option<Vec<_>>>())
         else {

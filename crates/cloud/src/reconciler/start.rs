@@ -34,7 +34,7 @@ impl Administrator<'_> {
         let ended = self.last_exit(record, replica).await?;
         self.deliver(record, replica).await?;
         if Programs::of(self.service).runs()?.is_some_and(|runs| runs.is_changing()) {
-            // An agent of an earlier release refuses this, and has got no programs before.
+            // During an upgrade, the old agent may refuse this. It has got no programs before.
             let _ = self.deliver_programs(record, replica).await;
         }
         let handle = self.start_again(record, replica, ended.as_ref()).await?;

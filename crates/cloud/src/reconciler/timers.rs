@@ -49,7 +49,7 @@ pub(crate) async fn complete(
     let (mut sender, mut last, mut advanced) = (Sender::new(service, record), None, Instant::now());
     while advanced.elapsed() < TIMEOUT {
         let reports = sender.round(None).await.map_err(OrderError::from)?;
-        match stage(number, reports.iter().map(|(_, vitals)| vitals), record.blueprint.faults) {
+        match stage(number, reports.iter(), record.blueprint.faults) {
             Some(Stage::Complete) => return Ok(()),
             Some(Stage::Read(count)) if last != Some(count) => {
                 (last, advanced) = (Some(count), Instant::now());

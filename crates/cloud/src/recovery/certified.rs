@@ -1,6 +1,7 @@
 //! One certified state, of a running service or in a backup, of which a reader fetches only what it needs.
 //! `inspect`, `export` and `timers` are such readers.
 
+mod converted;
 mod live;
 
 use smr_consensus::checkpoint::Checkpoint;
@@ -11,6 +12,7 @@ use smr_rows::Encoding;
 use smr_rows::state::{Chunks, Progress, Sections, State, StateError};
 use smr_rows::write::WriteError;
 
+pub(crate) use self::converted::Converted;
 pub(super) use self::live::read_service;
 use super::backup::BackupError;
 pub use super::backup::file::indexed::IndexedBackup;
@@ -30,17 +32,22 @@ impl<'a> Certified<'a> {
         backup: &'a mut IndexedBackup,
         on_progress: &'a dyn Fn(Progress),
     ) -> Result<Certified<'a>, ReadError> {
-        Certified::open(&backup.origin, &mut backup.pieces, on_progress)
+        Certified::open(&backup.origin, &mut backup.pieces, &mut backup.converted, on_progress)
     }
 
     fn open(
         origin: &Origin,
         sections: &'a mut dyn Sections,
+        converted: &'a mut Option<Converted>,
         on_progress: &'a dyn Fn(Progress),
     ) -> Result<Certified<'a>, ReadError> {
+        if converted.is_none() {
+            *converted = Converted::of(sections, &origin.genesis)?;
+        }
+        let sections = converted.as_mut().map_or(sections, |converted| converted as &mut dyn Sections);
         let mut chunks = Chunks::new(sections, on_progress);
-        let system = SystemState::read(&chunks.value()?, &origin.genesis).map_err(ReadError::System)?;
-        (0..snapshot::lists(system.version)).try_for_each(|_| chunks.skip_list())?;
+        let system = SystemState::read(&chunks.value()?).map_err(|why| ReadError::System(why.to_string()))?;
+        (0..snapshot::LISTS).try_for_each(|_| chunks.skip_list())?;
         Ok(Certified {
             name: origin.blueprint.name.clone(),
             encoding: encoding(&origin.blueprint.application),
@@ -75,7 +82,7 @@ pub enum ReadError {
     )]
     TooFew { answer: usize, of: usize, needed: usize },
     #[error("this program cannot read the certified state: {0}")]
-    System(std::io::Error),
+    System(String),
     /// The values do not fit the index, in words.
     #[error("{0}")]
     Selection(String),

@@ -1,5 +1,5 @@
 //! The timers that a restore holds back until `resume`. They are parked with a reason of their own, which the
-//! program in any backup since release 0.4.0 understands.
+//! program in any backup understands.
 //!
 //! An order cannot select timers by their reason. So `resume` selects them by names and verbs that no timer
 //! has which was parked for another reason.

@@ -150,14 +150,14 @@ struct Recovery<'a> {
 impl Recovery<'_> {
     fn reach(&mut self, until: Until) -> Result<Recovered, Unrecovered> {
         let (route, header, state) = self.sound_base(until)?;
-        let base = state.read(&header.genesis).map_err(unusable)?.0;
+        let base = smr_migrate::state(&state, &header.genesis).map_err(unusable)?.0;
         let reached = log::target(self.archive, &route, until)?;
         let is_builtin = matches!(header.contents.record.blueprint.application, Application::Builtin(_));
         let builtin = is_builtin.then_some(self.options.machine.binary.as_path());
         let replay =
             Replay { archive: self.archive, route: &route, header: &header, copies: &self.copies, builtin };
         let state = replay.run(state, reached, self.on_step)?;
-        let (mut system, application) = state.read(&header.genesis).map_err(unusable)?;
+        let (mut system, application) = smr_migrate::state(&state, &header.genesis).map_err(unusable)?;
         let end = last_point(self.archive)?.unwrap_or(reached);
         // A running service has extended its archive during the replay.
         let read = route.pieces.last().map_or(route.base.point, |piece| piece.last);
@@ -174,7 +174,7 @@ impl Recovery<'_> {
         let builds = if is_builtin { Vec::new() } else { builds_of(&system, &header) };
         let Header { mut contents, genesis, keys, .. } = self.brought_forward(header, &builds, reached)?;
         contents.made = reached.time;
-        let builds = builds.into_iter().map(|build| self.copies.build(build)).collect::<Result<_, _>>()?;
+        let builds = self.copies.builds(&builds, smr_migrate::needs_conversion(&state))?;
         // Under its key the service continues this archive, so it also skips the slots of earlier restores.
         let system = SystemState { slot: end.slot.max(reached.slot), ..with_members_of(base, system) };
         let backup = Backup::new(contents, keys, genesis, (system, application)).map_err(unusable)?;
@@ -235,8 +235,7 @@ impl Recovery<'_> {
         let later = bases.iter().filter(|base| base.point.slot > reached.slot);
         if let Some(later) = find_header(self.archive, later, |later| later.builds == builds)? {
             let later = later.contents.record.blueprint;
-            (blueprint.application, blueprint.programs, blueprint.rules) =
-                (later.application, later.programs, later.rules);
+            (blueprint.application, blueprint.programs) = (later.application, later.programs);
         }
         Ok(header)
     }

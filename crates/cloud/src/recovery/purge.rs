@@ -44,7 +44,7 @@ pub async fn purge(
     while advanced.elapsed() < TIMEOUT && began.elapsed() < TOTAL_TIMEOUT {
         sleep(POLL).await;
         let question = |mut client: Client| async move {
-            client.report().await.map(|(status, vitals)| (vitals.purges, status.executed))
+            client.status().await.map(|status| (status.vitals.purges, status.executed))
         };
         let answers =
             ask_all(service, record, ASK_TIMEOUT, |it| !round.purged.contains(&it), question).await?;

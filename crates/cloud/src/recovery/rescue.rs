@@ -1,9 +1,7 @@
 //! Continues a service that has lost more replicas than it survives, or that its program has stalled.
 //!
 //! ```text
-//!   stores of the replicas (fetching) --> certificates checked (reading) --> what is proven? (judgement)
-//!     --> the program executes the log above the last checkpoint (smr_node::replay)
-//!     --> a report, for a person who decides
+//!   stores of the replicas (fetching) --> their last state (salvage) --> a report, for a person who decides
 //!   f+1 shares of the key are left: other members, same key (same_key)
 //!   else: a new service with the state, and a signed statement of succession (statement)
 //! ```
@@ -12,11 +10,7 @@
 //! and the planner does the rest. A repeated rescue continues an interrupted one.
 
 pub mod adoption;
-mod execution;
 mod fetching;
-pub mod judgement;
-mod reading;
-mod results;
 mod same_key;
 mod successor;
 mod upgrade;
@@ -37,10 +31,7 @@ use smr_text::replicas::names;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, ServiceId, Slot};
 
-pub(super) use self::execution::exit_reason;
 use self::fetching::Directories;
-use self::judgement::{Judgement, Remains, Size, judge};
-use self::reading::Stores;
 use self::successor::{Start, Successor};
 use crate::commands::deploy::{Deployed, deploy_locked, is_published};
 use crate::inventory::collection::{check_current, places};
@@ -52,6 +43,11 @@ use crate::reconciler::administrator::Administrator;
 use crate::recovery::placement::{Contradiction, at_places_of};
 use crate::recovery::rotated_key::{NotReplaced, REPLACED};
 use crate::recovery::succession::Original;
+use crate::salvage::execution;
+pub use crate::salvage::execution::Log;
+pub use crate::salvage::judgement;
+use crate::salvage::judgement::{Judgement, Remains, Size, judge};
+use crate::salvage::reading::Stores;
 use crate::state::error::DeployError;
 use crate::state::options::DeployOptions;
 use crate::state::programs::Programs;
@@ -84,19 +80,6 @@ impl Choices {
             &serde_json::to_string(&arguments).expect("plain data"),
         )
     }
-}
-
-/// The slots above the last certified state.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-pub enum Log {
-    #[default]
-    Executed,
-    /// They are executed, and may get other results than the replicas have stored.
-    Accepted,
-    /// The same under this release of SMRCloud, which the service then keeps. A Rust program has its own.
-    Stalled,
-    /// The program cannot execute them.
-    GivenUp,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -240,10 +223,10 @@ pub async fn examine(
     let genesis = service.genesis().filter(|genesis| Some(genesis.service()) == record.service);
     let genesis = genesis.ok_or_else(|| ServiceError::NotBegun { name: name() })?;
     let directories = Directories::gather(service, &record, provider, &choices.without).await?;
-    let stores = Stores::read(service, &record, directories, genesis, &choices.without);
+    let stores = Stores::read(service, &record, directories.all.clone(), genesis, &choices.without);
     let mut judgement = judge(Size::of(stores.group()), &stores.remains);
     // If a program gives each replica another state, only a single replay leads to a common one.
-    judgement.is_needed |= matches!(choices.log, Log::Accepted | Log::Stalled) || record.is_dumped;
+    judgement.is_needed |= choices.log == Log::Accepted || record.is_dumped;
     // The members of an open rescue may lack the shares of a replica that has not reached its place.
     judgement.is_needed |=
         record.open_rescue().is_some() && record.replicas.iter().any(|kept| kept.handle.is_unstarted());
@@ -263,12 +246,13 @@ pub async fn examine(
         judgement,
     };
     let draft = Draft(service.rescued().join("draft"));
-    let upgraded = match choices.log == Log::Stalled && blueprint.application.is_separate() {
-        true => upgrade::repacked(&Programs::of(service), &options.machine.binary, &draft.0)?,
+    let programs = Programs::of(service);
+    let upgraded = match report.judgement.is_needed {
+        true => upgrade::upgraded(service, &blueprint, &options.machine.binary, &draft.0).await?,
         false => None,
     };
     let state = if report.judgement.is_needed {
-        let program = |index, needs| execution::program(service, options, upgraded.as_ref(), index, needs);
+        let program = |index, needs| upgrade::executable(&programs, upgraded.as_ref(), index, needs);
         let found = execution::state(program, &stores, &report.judgement, choices.log, &draft.0);
         found.await.map_err(|why| report.obstacle = Some(why)).ok()
     } else {
@@ -278,7 +262,7 @@ pub async fn examine(
         report.result = Some(Outcome { slot: state.last, digest: state.snapshot.digest() });
         report.endless.clone_from(&state.endless);
         let keys = report.judgement.keys.iter().copied();
-        let lost = same_key::obstacle(&stores.directories, &record, &stores.genesis, &state.snapshot, keys);
+        let lost = same_key::obstacle(&directories, &record, &stores.genesis, &state.snapshot, keys);
         if let Some(why) = lost.filter(|_| choices.key == Key::Kept) {
             if sequel == Sequel::RescueInstalled {
                 return Err(RescueError::SharesElsewhere { name: name() });
@@ -287,8 +271,8 @@ pub async fn examine(
         }
     }
     let found = state.map(|state| state.snapshot);
-    let upgraded = upgraded.or_else(|| execution::newly_released(service, found.as_ref()?, &stores.genesis));
-    let (genesis, directories) = (stores.genesis, stores.directories);
+    let upgraded = upgraded.or_else(|| upgrade::newly_released(&programs, found.as_ref()?));
+    let genesis = stores.genesis;
     let successor =
         found.map(|state| Successor { request, state, upgraded, genesis, directories, blueprint });
     let left = successor.iter().flat_map(|successor| successor.left(&record, report.key)).collect();
@@ -488,6 +472,11 @@ pub enum RescueError {
     Changed { name: ServiceName },
     #[error("the service cannot continue: {why}")]
     Impossible { why: String },
+    #[error(
+        "an earlier release of SMRCloud runs the service, and its program cannot continue under this one: {why}. \
+         Rescue it with that release, and upgrade it afterwards"
+    )]
+    Outdated { why: String },
     #[error("the state cannot be used: {why}")]
     Unreadable { why: String },
     #[error("cannot create replica {replica}: {why}")]

@@ -21,9 +21,9 @@ use smr_node::program::digest;
 use smr_os::files::{self, FileError, Secrecy};
 use smr_pack::PackError;
 use smr_plan::{Application, Blueprint, ServiceName};
+use smr_replica::Rights;
 use smr_replica::restore::after_unused_slots;
 use smr_replica::system::SystemState;
-use smr_replica::{Rights, Version};
 use smr_wire::{ReplicaId, Timestamp};
 
 use crate::inventory::collection::running;
@@ -43,10 +43,8 @@ use crate::state::programs::Programs;
 use crate::state::record::Record;
 use crate::state::record_store::RecordStore;
 use crate::state::recovery::OpenRecovery;
-use crate::state::rules::without_pack;
 use crate::state::service::{Home, ServiceDir, ServiceError, remove_tree};
 
-pub use self::inheritance::HeldTimers;
 pub use self::original::find as find_original;
 pub use crate::recovery::backup::file::{Backup, BadBackup};
 pub use crate::recovery::backup::program::Build;
@@ -81,10 +79,8 @@ pub fn blueprint(backup: &Backup, name: &ServiceName) -> Blueprint {
     blueprint.web.take_if(|web| web.provider.as_ref().is_some_and(of_dev));
     // The offer that ran the original has no part in this service.
     (blueprint.webhook_client, blueprint.private_hosts) = (None, None);
-    // If the program is packed again, it must not get the rules of a new service.
-    if blueprint.application.is_separate() {
-        blueprint.rules = without_pack(blueprint.rules, backup.genesis.version());
-    }
+    // A program that still needs one is not taken from the backup.
+    blueprint.clear_removed_modes();
     blueprint
 }
 
@@ -233,8 +229,8 @@ async fn create(
 /// Puts the clients of the record into the first state, so a revoked one is not served until an order
 /// arrives. The number makes the orders of all lost histories obsolete.
 pub(super) fn give_rights(system: &mut SystemState, record: &Record, now: Timestamp) {
-    let clients = if system.version >= Version::V0_4_0 { record.rights() } else { record.blueprint.rights() };
-    if system.version >= Version::V0_2_0 && clients.is_some() && clients != system.rights.clients {
+    let clients = record.rights();
+    if clients.is_some() && clients != system.rights.clients {
         let order = u32::try_from(now.0 / 1000).unwrap_or(0).max(system.rights.order.saturating_add(1));
         system.rights = Rights { order, clients };
     }

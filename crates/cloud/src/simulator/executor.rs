@@ -1,7 +1,6 @@
 //! Performs the steps of a planner on the model, and checks its rules on the way.
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -12,7 +11,7 @@ use std::time::Duration;
 use smr_crypto::IdentityKey;
 use smr_node::operator;
 use smr_node::serve::PublicFile;
-use smr_replica::{Incarnations, Order, Right, Version};
+use smr_replica::{Incarnations, Order};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::faults::{HARMFUL_PROGRAM, HARMFUL_SETTING};
@@ -206,7 +205,7 @@ impl World {
             incarnations: Some(Incarnations { core: key, store: key }),
             pid: machine.pid,
             metrics: None,
-            begins: Version::LATEST,
+            begins: smr_replica::FORMAT,
         };
         let seen = match machine.is_cut_off {
             true => Seen::out_of_reach(),
@@ -316,7 +315,7 @@ impl World {
                 self.machines.truncate(replica.index());
                 record.change.iter_mut().for_each(|change| drop(change.unrecorded.remove(replica)));
             }
-            Step::Checkpoint => {}
+            Step::Checkpoint | Step::Convert(_) => {}
             Step::CopyProgram(_) => {
                 return Ok(Outcome::Copied(self.described.clone(), smr_plan::Atomicity::NotAtomic));
             }
@@ -476,16 +475,7 @@ impl World {
                 assert!(order.agreed.order <= self.log.agreed.order + 1, "a liar has chosen the number");
             }
             Order::Rights(order) => {
-                let clients = &order.rights.clients;
-                if self.log.version < Version::V0_4_0 {
-                    assert_eq!(*clients, record.blueprint.rights());
-                } else if *clients != record.rights() {
-                    // The upgrade may have followed the reports. The next order then adds the gateways.
-                    assert_eq!(*clients, record.blueprint.rights());
-                    let mut in_force = self.log.rights.clients.iter().flat_map(BTreeMap::values);
-                    let is_late = order.rights.order <= self.log.rights.order;
-                    assert!(is_late || in_force.all(|it| *it != Right::Relay), "gateways are shut out");
-                }
+                assert_eq!(order.rights.clients, record.rights());
                 assert!(order.rights.order <= self.log.rights.order + 1, "a liar has chosen the number");
             }
             Order::Policy(order) => assert_eq!(order.policy, record.policy()),

@@ -6,8 +6,8 @@ use smr_crypto::{Digest, PublicKey};
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
 use smr_plan::{Blueprint, Clients};
+use smr_replica::OldShares;
 use smr_replica::settings::CERTIFIED_REPLIES;
-use smr_replica::{OldShares, Version};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 use smr_wire_fuzz::Dice;
 
@@ -46,8 +46,7 @@ const LIES: &[Lie] = &[
     |status| (status.heals, status.endless) = (9, 1),
     |status| (status.reshares, status.epoch) = (true, Epoch(99)),
     |status| (status.share, status.old_shares) = (false, OldShares::Erasing),
-    |status| (status.version, status.follows) = (Version::V0_1_0, Version::V0_1_0),
-    |status| status.version = Version::V0_3_0,
+    |status| status.version = 1,
     |status| (status.decided, status.sealed, status.digest) = (Slot(999), Some(Slot(999)), HARMFUL_PROGRAM),
     |status| status.halted = Some("it says so".to_owned()),
 ];

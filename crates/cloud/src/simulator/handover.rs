@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
-use smr_replica::{Inherited, Order, Pairing, Version};
+use smr_replica::{Inherited, Order, Pairing};
 use smr_wire::{ReplicaId, Slot};
 
 use super::executor::{Model, UNREACHABLE, out_of_reach};
@@ -159,8 +159,6 @@ impl Machine {
 /// Replaces replica 0, while replica 1 fails in this turn. Returns whether that turn came.
 fn replace_with_failure(seed: u64, fails_in: u32, fail: fn(&mut Machine)) -> bool {
     let mut world = World::new(seed, std::env::var_os("SEED").is_some());
-    world.log.version = Version::LATEST;
-    world.machines.iter_mut().for_each(|machine| machine.known = Some(world.log.clone()));
     let (first, faults) = (world.log.voters.keys[0], usize::from(world.log.voters.faults));
     let wish = world.record.blueprint.spread.first().cloned().map(Wish::Drain);
     wish.unwrap_or(Wish::Replicas([ReplicaId(0)].into())).note(&mut world.record).unwrap();

@@ -237,7 +237,7 @@ impl World {
         assert_eq!(genesis.initial_state(), state.as_ref(), "the genesis names another state");
         self.log.voters.keys = genesis.members.iter().map(|member| member.identity).collect();
         self.log.incarnations = genesis.members.iter().map(|member| member.incarnation).collect();
-        (self.log.configuration, self.log.version) = (ConfigurationNumber(0), genesis.version());
+        self.log.configuration = ConfigurationNumber(0);
         (self.genesis, self.first) = (genesis.clone(), self.log.voters.clone());
         for machine in &mut self.machines {
             assert!(!machine.has_genesis, "a replica gets a second genesis");

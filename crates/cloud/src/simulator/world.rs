@@ -16,7 +16,7 @@ use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, of_kind};
 use smr_replica::web::{Policy, WebStatus};
 use smr_replica::{
     AgreedSettings, Config, FirstConfiguration, Genesis, Order, ReadmissionCertificate, Reconfiguration,
-    Rights, Scheduling, Version, Voters,
+    Rights, Scheduling, Voters,
 };
 use smr_wire::{ConfigurationNumber, Descriptor, Epoch, ReplicaId, Slot};
 
@@ -128,7 +128,6 @@ pub(super) struct Log {
     pub(super) voters: Voters,
     pub(super) incarnations: Vec<PublicKey>,
     epoch: Epoch,
-    pub(super) version: Version,
     pub(super) agreed: AgreedSettings,
     pub(super) rights: Rights,
     pub(super) web: WebStatus,
@@ -222,7 +221,7 @@ impl World {
             scheduling: scheduling.clone(),
             config: Config::default(),
         };
-        let (genesis, mut programs) = (Genesis::new(first, Version::LATEST), Programs::default());
+        let (genesis, mut programs) = (Genesis::new(first), Programs::default());
         programs.released.push(Released {
             from: Slot(1),
             number: 1,
@@ -263,7 +262,6 @@ impl World {
                 voters,
                 incarnations: Vec::new(),
                 epoch: Epoch(1),
-                version: [Version::V0_2_0, Version::LATEST][random.below(2)],
                 agreed: AgreedSettings::default(),
                 rights: Rights::default(),
                 web: WebStatus::default(),
@@ -480,7 +478,6 @@ impl World {
             faults: log.voters.faults,
             members: log.voters.keys.clone(),
             epoch: log.epoch,
-            version: log.version,
             settings: log.agreed.settings.clone(),
             agreed: log.agreed.clone(),
             rights: log.rights.clone(),
@@ -529,7 +526,6 @@ impl World {
                     && !(0..self.machines.len()).all(|index| self.is_closed(index)),
                 "a service without places is open to the network",
             ),
-            (log.version != Version::LATEST, "the service is not upgraded"),
             (
                 blueprint.settings.as_ref().is_some_and(|asked| of_kind(AGREED, asked) != settings),
                 "other settings",
@@ -606,7 +602,6 @@ impl Log {
                 (self.web.order, self.web.policy) = (order.order, order.policy.as_ref().map(Policy::digest));
             }
             Proposal::Order(Order::Stage(order)) => self.stage(&order),
-            Proposal::Order(Order::Upgrade(order)) => self.version = self.version.max(order.version),
             Proposal::Order(Order::Release(order)) if order.number >= self.programs.next_number() => {
                 assert!(
                     matches!(order.begins, Begins::AtOnce | Begins::After(Slot(0))),

@@ -96,12 +96,12 @@ fn settings(blueprint: &Blueprint) -> BTreeMap<String, String> {
     }
     // There may be more or fewer builds now.
     bare.programs.clear();
-    bare.rules = smr_plan::StatedRules::default();
+    bare.clear_removed_modes();
     (bare.fuzz, bare.is_confined) = (Fuzzing::default(), false);
-    // Replicas are configured while they run, and the log changes the scheduler and `confirm`.
+    // Replicas are configured while they run, and the log changes the scheduler.
     (bare.clients, bare.settings, bare.checkpoint) = (None, None, CheckpointStrategy::Rolling);
     bare.scheduler = Scheduler { preset: String::new(), primaries: 0, steps: 0 };
-    (bare.is_scheduler_planned, bare.is_unconfirmed, bare.keeps_quota) = (false, false, false);
+    (bare.is_scheduler_planned, bare.keeps_quota) = (false, false);
     (bare.backups, bare.wishes, bare.cost) = (None, Wishes::default(), None);
     // An existing service keeps the window of its genesis.
     bare.window_slots = None;

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_plan::{Application, Blueprint, StatedRules};
+use smr_plan::{Application, Blueprint};
+use smr_replica::FORMAT;
 use smr_replica::staging::StagePlan;
 use smr_wire::{ReplicaId, Slot};
 
@@ -25,6 +26,9 @@ pub(crate) struct Builds {
     first: Program,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     others: Vec<Program>,
+    /// Of the states that they store. Earlier releases noted none.
+    #[serde(default)]
+    format: u16,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -51,10 +55,9 @@ pub(crate) struct Staged {
     /// The rows that its conversions get.
     pub(crate) rows: u64,
     pub(crate) program: Builds,
-    /// With the next two fields, for the blueprint.
+    /// With the next field, for the blueprint.
     pub(crate) application: Application,
     pub(crate) programs: Vec<String>,
-    pub(crate) rules: StatedRules,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,8 +69,14 @@ pub(crate) struct Before {
 }
 
 impl Builds {
+    /// Builds with this release of SMRCloud.
     pub(crate) fn new(first: Program, others: Vec<Program>) -> Builds {
-        Builds { first, others }
+        Builds { first, others, format: FORMAT }
+    }
+
+    /// Whether they have the `smrcloud` of an earlier release, which cannot continue from a converted state.
+    pub(crate) fn is_outdated(&self) -> bool {
+        smr_migrate::is_outdated(self.format)
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Program> + Clone {
@@ -92,6 +101,11 @@ impl Builds {
     pub(crate) fn new_since(&self, earlier: &Builds) -> impl Iterator<Item = &Program> {
         let known = earlier.digests();
         self.all().filter(move |build| !known.contains(&build.digest))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn outdated(self) -> Builds {
+        Builds { format: 0, ..self }
     }
 
     fn find(&self, digest: Digest) -> Option<&Program> {
@@ -123,6 +137,11 @@ impl Runs {
             .chain(self.staged.as_ref().map(|it| &it.program))
     }
 
+    /// Whether a replica may start with these builds. After an upgrade, those from before it may not.
+    pub(crate) fn may_start(&self, builds: &Builds) -> bool {
+        builds.format == self.program.format
+    }
+
     /// Whether the log may name another program than the selected one.
     pub(crate) fn is_changing(&self) -> bool {
         self.staged.is_some() || self.before.is_some() || self.replaces
@@ -132,6 +151,7 @@ impl Runs {
     /// to wait for its release after a stop.
     pub(crate) fn followed(&self, replica_index: usize) -> impl Iterator<Item = &Program> {
         let other = self.staged.as_ref().map(|it| &it.program).or(self.earlier.as_ref());
+        let other = other.filter(|builds| self.may_start(builds));
         let both =
             [&self.program].into_iter().chain(other).filter(|_| self.before.is_none() && !self.replaces);
         both.map(move |builds| builds.of_replica(replica_index))
@@ -142,7 +162,8 @@ impl Runs {
     pub(crate) fn build_for(&self, replica_index: usize, needs: Option<Digest>) -> &Program {
         let current = self.program.of_replica(replica_index);
         let Some(needs) = needs else { return current };
-        let mut versions = self.versions().filter_map(|version| Some((version, version.find(needs)?)));
+        let versions = self.versions().filter(|version| self.may_start(version));
+        let mut versions = versions.filter_map(|version| Some((version, version.find(needs)?)));
         match (versions.next(), versions.next()) {
             (None, _) => current,
             (Some((version, _)), None) => version.of_replica(replica_index),
@@ -177,14 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn a_single_build_is_stored_as_by_earlier_releases() {
+    fn a_build_that_is_stored_without_a_format_is_read() {
         let digest = Digest([1; 32]);
         let stored = format!(
             r#"{{"program":{{"digest":"{digest}","original":null}},"before":null,"earlier":null,"replaces":false}}"#
         );
         let runs: Runs = serde_json::from_str(&stored).unwrap();
-        assert_eq!(runs, Runs::only(builds(&[1])));
-        assert_eq!(serde_json::to_string(&runs).unwrap(), stored);
+        assert_eq!(runs, Runs::only(Builds { format: 0, ..builds(&[1]) }));
         let several = Runs { earlier: Some(builds(&[1])), ..Runs::only(builds(&[2, 3, 4])) };
         let stored = serde_json::to_string(&several).unwrap();
         assert_eq!(serde_json::from_str::<Runs>(&stored).unwrap(), several);

@@ -121,11 +121,6 @@ pub enum DeployError {
     )]
     NoShares { name: ServiceName },
     /// The service has a version in which members keep their earlier shares.
-    #[error(
-        "`{name}` cannot erase earlier shares yet: all its replicas have to run this release. `smrcloud up` with the description \
-         changes the program"
-    )]
-    NoErasure { name: ServiceName },
     /// The description asks for more than another group.
     #[error(
         "these cannot change in a service that exists. Leave them as they are in the description of `{name}`:\n  {}",
@@ -214,11 +209,20 @@ pub enum DeployError {
     )]
     LosesData { findings: String },
     #[error(
-        "the program is older than {}, and does not know the scheduler `auto`. Build it with this release, or \
-         name another scheduler",
-        smr_replica::Version::V0_3_0
+        "{program} was built with an earlier release of SMRCloud. Build it with the current crates, or name an \
+         `image` with this release"
     )]
-    LacksAuto,
+    OutdatedProgram { program: String },
+    #[error(
+        "the stores of {name} cannot be converted for this release of SMRCloud, and are unchanged: {why}"
+    )]
+    Unconverted { name: ServiceName, why: String },
+    #[error(
+        "the replicas have upgraded the state, and then cancelled the release of the new program, because its \
+         migrations gave different results. The old executable cannot continue from there. No data is lost: \
+         release a corrected program, or the previous one with this release of SMRCloud"
+    )]
+    CancelledUpgrade,
     #[error(transparent)]
     Pack(#[from] PackError),
     #[error(transparent)]

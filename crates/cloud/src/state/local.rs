@@ -45,7 +45,6 @@ pub(crate) fn is_news(record: &Record, asked: &Blueprint) -> bool {
         || record.blueprint.wishes != asked.wishes
         || record.blueprint.cost != asked.cost
         || record.blueprint.fuzz != asked.fuzz
-        || record.blueprint.is_unconfirmed != asked.is_unconfirmed
         || differs_at_a_place(&record.blueprint, asked, |place| (place.cores, place.memory_bytes))
         || differs_at_a_place(&record.blueprint, asked, |place| place.cluster().cloned())
 }
@@ -78,7 +77,6 @@ pub(crate) fn change(record: &mut Record, asked: &Blueprint, now: Timestamp) {
     record.blueprint.wishes.clone_from(&asked.wishes);
     record.blueprint.cost.clone_from(&asked.cost);
     record.blueprint.fuzz = asked.fuzz;
-    record.blueprint.is_unconfirmed = asked.is_unconfirmed;
     record.has_other_checkpoints |= record.blueprint.checkpoint != asked.checkpoint;
     record.blueprint.checkpoint = asked.checkpoint;
     if has_other_scheduler(&record.blueprint, asked) {
@@ -116,7 +114,6 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
     let wishes = (here.wishes != asked.wishes).then_some("the wishes");
     let cost = (here.cost != asked.cost).then_some("the cost of commands");
     let fuzz = (here.fuzz != asked.fuzz).then_some("the fuzzing");
-    let confirm = (here.is_unconfirmed != asked.is_unconfirmed).then_some("the confirmation of results");
     let places = has_other_room(here, asked).then_some("the places");
     let images =
         differs_at_a_place(here, asked, |place| place.image.clone()).then_some("the images of places");
@@ -125,7 +122,7 @@ pub(crate) fn news(here: &Blueprint, asked: &Blueprint) -> Vec<&'static str> {
         differs_at_a_place(here, asked, |place| place.memory_bytes).then_some("the memory of places");
     let pods =
         differs_at_a_place(here, asked, |place| place.cluster().cloned()).then_some("the pods of places");
-    [clients, web, webhooks, settings, confirm, scheduler, checkpoints, backups, wishes, cost, fuzz]
+    [clients, web, webhooks, settings, scheduler, checkpoints, backups, wishes, cost, fuzz]
         .into_iter()
         .chain([places, images, cores, memory, pods])
         .flatten()

@@ -28,7 +28,7 @@ pub(crate) struct Observations {
     /// Whether no supervisor continues the notes, however recent they are.
     #[serde(skip)]
     pub(crate) are_left: bool,
-    /// The time before the last look in which no look saw the service serve. Release 0.3.0 stored none.
+    /// The time before the last look in which no look saw the service serve.
     gap_ms: Option<u64>,
     /// In the order of their first notes, because the clock may jump.
     days: Vec<Day>,

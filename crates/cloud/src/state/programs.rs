@@ -64,9 +64,12 @@ impl Programs {
     ) -> Result<PathBuf, DeployError> {
         // A replica that has missed several releases needs a copy that is kept for a rollback.
         let is_older = |needs: &Digest| runs.versions().all(|builds| !builds.digests().contains(needs));
-        if let Some(copy) =
-            needs.filter(is_older).map(|it| self.path(it)).filter(|it| it.exists() && !runs.replaces)
-        {
+        let may_start = |needs: &Digest| {
+            let kept = self.stored_releases().kept.into_iter().map(|release| release.code.builds);
+            kept.filter(|builds| builds.digests().contains(needs)).all(|builds| runs.may_start(&builds))
+        };
+        let older = needs.filter(is_older).filter(may_start).map(|it| self.path(it));
+        if let Some(copy) = older.filter(|it| it.exists() && !runs.replaces) {
             return Ok(copy);
         }
         let build = runs.build_for(replica_index, needs);
@@ -88,7 +91,7 @@ impl Programs {
         self.0.join(program.to_string())
     }
 
-    /// The current programs. `None` if an earlier release stored the service, which kept no copies.
+    /// The current programs. `None` if the service has no copies.
     pub(crate) fn runs(&self) -> Result<Option<Runs>, FileError> {
         // The file names the program that replicas execute, so no other user may write it.
         check_writers(&self.0)?;
@@ -105,7 +108,6 @@ impl Programs {
         // A new service has no copy, so it need not hash the program twice.
         let known = self.0.exists().then(|| digest(program)).transpose()?;
         if let Some(known) = known.filter(|known| self.path(*known).exists()) {
-            // An earlier release wrote no notes.
             if !note_file(&self.path(known)).exists() {
                 let _ = note(&self.path(known), digest(&self.path(known))?);
             }
@@ -183,7 +185,7 @@ impl Programs {
         };
         let copies = builds.all().filter_map(|build| fs::metadata(self.path(build.digest)).ok());
         let bytes = copies.map(|copy| copy.len()).sum();
-        Code { contents, builds, bytes, application, programs: blueprint.programs.clone(), follows: None }
+        Code { contents, builds, bytes, application, programs: blueprint.programs.clone() }
     }
 
     /// Starts replicas from these copies from now on, and deletes those that no release needs.

@@ -7,7 +7,6 @@
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 use smr_plan::Application;
-use smr_replica::Version;
 use smr_wire::Timestamp;
 
 use crate::state::builds::Builds;
@@ -48,8 +47,6 @@ pub(crate) struct Code {
     /// With `programs`, as in the blueprint.
     pub(crate) application: Application,
     pub(crate) programs: Vec<String>,
-    /// The latest version that a Rust program supports, once its replicas have reported that.
-    pub(crate) follows: Option<Version>,
 }
 
 impl Releases {
@@ -93,13 +90,10 @@ impl Releases {
             return Err(NoRollback::InPlace { number });
         }
         // A Rust program contains the replica.
-        match code.follows {
-            None => Err(NoRollback::UnknownVersion { number }),
-            Some(follows) if follows < current.code.follows.unwrap_or(Version::LATEST) => {
-                Err(NoRollback::EarlierVersion { number, follows })
-            }
-            Some(_) => Ok(target),
+        if code.builds.is_outdated() && !current.code.builds.is_outdated() {
+            return Err(NoRollback::Outdated { number });
         }
+        Ok(target)
     }
 
     /// A rollback stands for the release that it has brought back, so that a second one goes further back.
@@ -130,15 +124,10 @@ pub enum NoRollback {
     #[error("release {number} ran in its own place, because a copy of it does not work")]
     InPlace { number: u32 },
     #[error(
-        "release {number} was built with SMRCloud {follows}, and a service never returns to an earlier one. \
+        "release {number} was built with an earlier release of SMRCloud, and a service never returns to that. \
          Build its source with the current crates"
     )]
-    EarlierVersion { number: u32, follows: Version },
-    #[error(
-        "no replica has reported the SMRCloud with which release {number} was built, and a service never \
-         returns to an earlier one. Build its source with the current crates"
-    )]
-    UnknownVersion { number: u32 },
+    Outdated { number: u32 },
 }
 
 #[cfg(test)]
@@ -154,7 +143,6 @@ mod tests {
             bytes: 1,
             application: Application::Image("shop".to_owned()),
             programs: Vec::new(),
-            follows: None,
         }
     }
 
@@ -213,15 +201,10 @@ mod tests {
 
     #[test]
     fn a_rust_program_of_an_earlier_smrcloud_is_no_target() {
-        let program = |seed, follows| Code {
-            application: Application::Program("a".into()),
-            follows,
-            ..code(seed, seed)
-        };
-        let target = |old, new| of([program(1, old), program(2, new)]).target(None).map(|it| it.number);
-        let (old, new) = (Some(Version::V0_2_0), Some(Version::LATEST));
-        assert_eq!([target(old, old), target(new, new), target(new, None)], [Ok(1); 3]);
-        assert_eq!(target(old, new), Err(NoRollback::EarlierVersion { number: 1, follows: Version::V0_2_0 }));
-        assert_eq!(target(None, new), Err(NoRollback::UnknownVersion { number: 1 }));
+        let program = |seed| Code { application: Application::Program("a".into()), ..code(seed, seed) };
+        let target = |old| of([old, program(2)]).target(None).map(|it| it.number);
+        assert_eq!(target(program(1)), Ok(1));
+        let old = Code { builds: program(1).builds.outdated(), ..program(1) };
+        assert_eq!(target(old), Err(NoRollback::Outdated { number: 1 }));
     }
 }

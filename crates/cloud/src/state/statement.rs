@@ -104,25 +104,22 @@ pub enum BadStatement {
 #[cfg(test)]
 mod tests {
     use smr_consensus::ProtocolName;
-    use smr_replica::{Config, FirstConfiguration, Scheduling, Version};
+    use smr_replica::{Config, FirstConfiguration, Scheduling};
 
     use super::*;
 
     fn genesis(administrator: &IdentityKey) -> Genesis {
-        Genesis::new(
-            FirstConfiguration {
-                name: "kv".to_owned(),
-                application: "kv".to_owned(),
-                protocol: ProtocolName::Pbft,
-                faults: 1,
-                members: Vec::new(),
-                administrator: administrator.public(),
-                durable: true,
-                scheduling: Scheduling::sequential(),
-                config: Config::default(),
-            },
-            Version::LATEST,
-        )
+        Genesis::new(FirstConfiguration {
+            name: "kv".to_owned(),
+            application: "kv".to_owned(),
+            protocol: ProtocolName::Pbft,
+            faults: 1,
+            members: Vec::new(),
+            administrator: administrator.public(),
+            durable: true,
+            scheduling: Scheduling::sequential(),
+            config: Config::default(),
+        })
     }
 
     fn descriptor(genesis: &Genesis, seed: u8) -> Descriptor {

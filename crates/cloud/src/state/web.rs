@@ -47,15 +47,9 @@ impl Record {
     /// The rights of clients and public gateways. `None`: every client may do everything.
     pub(crate) fn rights(&self) -> Option<BTreeMap<PublicKey, Right>> {
         let gateways = self.blueprint.web.iter().flat_map(|web| web.gateways.iter().chain(&self.relay));
-        let mut rights = self.client_rights()?;
-        rights.extend(gateways.map(|key| (*key, Right::Relay)));
-        Some(rights)
-    }
-
-    /// As [`Record::rights`], without public gateways.
-    pub(crate) fn client_rights(&self) -> Option<BTreeMap<PublicKey, Right>> {
         let mut rights = self.blueprint.rights()?;
         rights.extend(self.owner.filter(|_| self.is_private()).map(|key| (key, Right::All)));
+        rights.extend(gateways.map(|key| (*key, Right::Relay)));
         Some(rights)
     }
 

@@ -19,7 +19,6 @@ use smr_crypto::PublicKey;
 use smr_node::identity::{IdentityError, seed_file};
 use smr_os::files::{FileError, private_dir};
 use smr_plan::{ServiceName, ZoneName};
-use smr_replica::Version;
 use smr_transport::tls::ChannelKey;
 use zeroize::Zeroizing;
 
@@ -78,11 +77,6 @@ pub enum ZoneError {
         "the file is for the key {granted}, but this machine and user have {own}. Make a file for that key with `smrcloud zone grant`"
     )]
     OtherKey { granted: PublicKey, own: PublicKey },
-    #[error(
-        "the service behaves as under {version}, where zones cannot readmit replicas. The supervisor of \
-         `smrcloud up` upgrades it once all replicas run release 0.2.0 or later; then try again"
-    )]
-    Early { version: Version },
     #[error("the grant has expired. Make another file with `smrcloud zone grant`")]
     Ended,
     #[error("another supervisor of this zone runs; it uses {dir}")]

@@ -41,7 +41,7 @@ fn shown(commands: &Commands, command: impl AsRef<[u8]>, rules: Rules<'_>) -> St
 #[test]
 fn a_usage_decides_how_many_arguments_a_command_takes() {
     let commands = untyped(&["tag SLOT WORD...", "list [DOCTOR]"]).unwrap();
-    for rules in [Rules::Words, Rules::Client, Rules::Program] {
+    for rules in [Rules::Client, Rules::Program] {
         let call = |text: &str| shown(&commands, text, rules);
         assert_eq!(call(r#"tag "mon 9" a b"#), "mon 9|a|b");
         assert_eq!(call("list"), "");
@@ -141,17 +141,12 @@ fn help_lists_the_choices_of_an_argument_that_takes_no_other_value() {
 }
 
 #[test]
-fn a_fallback_gets_what_it_got_in_its_release_and_no_marked_command() {
-    let released = shop(Others::AllPassed, Builds::One);
-    let marked = [named("buy", "{}"), named("other", "{}"), [MARK, b"help"].concat(), CATALOG.to_vec()];
-    for command in marked {
-        assert_eq!(shown(&released, &command, Rules::Words), "fallback");
-        assert_ne!(shown(&released, &command, Rules::Client), "fallback");
+fn a_fallback_gets_no_marked_command() {
+    let shop = shop(Others::Passed, Builds::One);
+    for command in [named("buy", "{}"), named("other", "{}"), [MARK, b"help"].concat(), CATALOG.to_vec()] {
+        assert_ne!(shown(&shop, &command, Rules::Client), "fallback");
     }
-    for command in ["help", "buy\n{}"] {
-        assert_eq!(shown(&released, command, Rules::Client), "fallback");
-        assert!(shown(&shop(Others::Refused, Builds::One), command, Rules::Words).starts_with("unknown"));
-    }
+    assert_eq!(shown(&shop, "other", Rules::Client), "fallback");
 }
 
 #[test]

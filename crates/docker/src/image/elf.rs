@@ -1,6 +1,10 @@
 //! What the header of a program says about the machine and the loader that it needs. The format is that of
 //! elf(5).
 
+use object::LittleEndian;
+use object::elf::{self, FileHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+
 /// What a program needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Elf {
@@ -9,13 +13,6 @@ pub(super) struct Elf {
     /// The path of the loader, if the program is linked dynamically.
     pub(super) loader: Option<String>,
 }
-
-/// Machines with 64 bits, by their number in the header.
-const MACHINES: [(u16, &str); 5] =
-    [(62, "amd64"), (183, "arm64"), (243, "riscv64"), (21, "ppc64le"), (258, "loong64")];
-
-/// `PT_INTERP`: the segment with the path of the loader.
-const LOADER: u32 = 3;
 
 /// Longest path of the system, `PATH_MAX`.
 const PATH_BYTES_MAX: usize = 4096;
@@ -30,33 +27,27 @@ impl Elf {
             return Err("it is made for a machine that is not little-endian with 64 bits");
         }
         let damaged = "its header is damaged";
-        let machine = number(program, 18, 2).ok_or(damaged)?;
-        let machine = MACHINES.iter().find(|(number, _)| u64::from(*number) == machine);
-        let (_, machine) = machine.ok_or("it is made for an unknown kind of machine")?;
-        Ok(Elf { machine, loader: loader(program).ok_or(damaged)? })
+        let header = FileHeader64::parse(program).map_err(|_| damaged)?;
+        let machine = match header.e_machine(LittleEndian) {
+            elf::EM_X86_64 => "amd64",
+            elf::EM_AARCH64 => "arm64",
+            elf::EM_RISCV => "riscv64",
+            elf::EM_PPC64 => "ppc64le",
+            elf::EM_LOONGARCH => "loong64",
+            _ => return Err("it is made for an unknown kind of machine"),
+        };
+        Ok(Elf { machine, loader: loader(header, program).ok_or(damaged)? })
     }
 }
 
 /// `None` if the header is damaged.
-fn loader(program: &[u8]) -> Option<Option<String>> {
-    let (table, size, count) = (number(program, 32, 8)?, number(program, 54, 2)?, number(program, 56, 2)?);
-    for segment in 0..count {
-        let at = usize::try_from(table.checked_add(segment * size)?).ok()?;
-        if number(program, at, 4)? == u64::from(LOADER) {
-            let place = usize::try_from(number(program, at.checked_add(8)?, 8)?).ok()?;
-            let length = usize::try_from(number(program, at.checked_add(32)?, 8)?).ok()?;
-            let path = program.get(place..place.checked_add(length)?).filter(|_| length <= PATH_BYTES_MAX)?;
-            let path = str::from_utf8(path).ok()?.trim_end_matches('\0');
-            return path.starts_with('/').then(|| Some(path.to_owned()));
-        }
-    }
-    Some(None)
-}
-
-/// A little-endian number of up to eight bytes.
-fn number(program: &[u8], at: usize, length: usize) -> Option<u64> {
-    let bytes = program.get(at..at.checked_add(length)?)?;
-    Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+fn loader(header: &FileHeader64<LittleEndian>, program: &[u8]) -> Option<Option<String>> {
+    let segments = header.program_headers(LittleEndian, program).ok()?;
+    let Some(path) = segments.iter().find_map(|it| it.interpreter(LittleEndian, program).transpose()) else {
+        return Some(None);
+    };
+    let path = str::from_utf8(path.ok()?).ok()?;
+    (path.starts_with('/') && path.len() < PATH_BYTES_MAX).then(|| Some(path.to_owned()))
 }
 
 #[cfg(test)]
@@ -79,7 +70,7 @@ mod tests {
         assert!(Elf::read(b"\x7fELF\x01\x01").unwrap_err().contains("64 bits"));
         assert!(Elf::read(b"\x7fELF\x02\x01").unwrap_err().contains("damaged"));
         let mut header = [0; 64];
-        header[..6].copy_from_slice(b"\x7fELF\x02\x01");
+        header[..7].copy_from_slice(b"\x7fELF\x02\x01\x01");
         assert!(Elf::read(&header).unwrap_err().contains("unknown"));
         header[18] = 183;
         assert_eq!(Elf::read(&header), Ok(Elf { machine: "arm64", loader: None }));

@@ -85,7 +85,7 @@ impl Store {
         let bundler = self.bundler(kind);
         let call = Arc::clone(&bundler.calls);
         let calls = Arc::strong_count(&call) - 1;
-        if calls >= CROWD && bytes.len() <= bundler.full_bytes / 4 && !self.upgrade.is_denied() {
+        if calls >= CROWD && bytes.len() <= bundler.full_bytes / 4 {
             let (caller, reply) = oneshot::channel();
             if let Some(due) = bundler.add((bytes.to_vec(), caller), calls) {
                 tokio::spawn(self.as_gateway().send_bundle(kind, due));
@@ -112,7 +112,7 @@ impl Store {
 
     async fn replies(&self, kind: Bundle, commands: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, Status> {
         let bytes = Command::Bundle(kind, commands).encode();
-        if !self.is_upgraded().await? || !self.gateway.takes(bytes.len()).await {
+        if !self.gateway.takes(bytes.len()).await {
             return Ok(Vec::new());
         }
         let reply = self.exchange(Lane::OfVerb, &bytes, kind == Bundle::Lookups).await?;

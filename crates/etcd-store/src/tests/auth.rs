@@ -124,13 +124,6 @@ fn a_check_of_rights_waits_for_a_large_deletion_in_place_of_walking_it() {
 }
 
 #[test]
-fn a_slot_of_the_previous_release_knows_no_callers() {
-    let mut store = Store::new();
-    store.rules = SlotRules::of(Behaviour::V0_3_0);
-    assert_eq!(store.execute(Command::with_caller(&Command::Revision.encode(), &ANN)), MALFORMED);
-}
-
-#[test]
 fn after_a_loss_the_users_stay_and_their_tokens_do_not() {
     let mut store = Store::new().guarded();
     store.host.checkpoint(store.slot, Strategy::Quiescent).unwrap();

@@ -1,4 +1,4 @@
-//! Large deletions and ranges in parts. Their model is release 0.3.0, which does each in one command.
+//! Large deletions and ranges in parts. Their model does each in one command.
 
 use super::*;
 
@@ -13,8 +13,8 @@ fn grant(id: i64) -> Command {
 }
 
 impl Store {
-    fn released() -> Store {
-        Store { rules: SlotRules::of(Behaviour::V0_3_0), ..Store::new() }
+    fn model() -> Store {
+        Store::of(Etcd { deletes_at_once: true, ..Etcd::default() })
     }
 
     fn fill(&mut self, keys: std::ops::Range<u64>, lease: impl Fn(u64) -> i64) {
@@ -51,7 +51,7 @@ fn no_command_can_distinguish_a_pending_deletion_from_a_complete_one() {
             digest = Digest::of_value("TEST", &digest);
             u64::from_be_bytes(*digest.0.first_chunk().unwrap()) % bound
         };
-        let (mut store, mut model) = (Store { has_timers: false, ..Store::new() }, Store::released());
+        let (mut store, mut model) = (Store { has_timers: false, ..Store::new() }, Store::model());
         for store in [&mut store, &mut model] {
             (1..=2).for_each(|id| drop(store.execute(grant(id).encode())));
             store.fill(0..KEYS, |key| key.cast_signed() % 3);
@@ -151,17 +151,12 @@ fn only_the_log_reads_a_key_with_too_long_a_history() {
 }
 
 #[test]
-fn a_slot_of_release_0_3_0_knows_no_later_command_and_stores_nothing_new() {
-    let mut store = Store::released();
-    assert_eq!(store.execute(Command::Upgraded.encode()), MALFORMED);
-    assert_eq!(store.call(Command::Tick), Ok(()));
-    store.rulings.readers.insert(0);
-    assert_eq!(store.execute(Command::Bury.encode()), MALFORMED);
+fn unused_features_take_no_bytes() {
     assert_eq!(smr_wire::encoded_len(&Head::first()), 62);
-    let mut released = State::new();
+    let mut plain = State::new();
     for name in ["head", "keys", "changes", "parts", "leases", "attached", "uploads"] {
-        released.table_in_stripes::<u8, u8>(name, 1);
+        plain.table_in_stripes::<u8, u8>(name, 1);
     }
-    released.stream::<str>(STREAM, StreamOptions::new());
-    assert_eq!(Etcd::default().state.cut().sections(), released.cut().sections());
+    plain.stream::<str>(STREAM, StreamOptions::new());
+    assert_eq!(Etcd::default().state.cut().sections(), plain.cut().sections());
 }

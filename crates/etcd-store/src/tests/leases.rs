@@ -36,13 +36,14 @@ fn live_leases_cost_no_commands_and_expire_together() {
 }
 
 #[test]
-fn a_lease_from_before_the_upgrade_lasts_from_its_renewal() {
-    let mut store = Store::new();
-    store.rules = SlotRules::of(Behaviour::V0_3_0);
-    store.call::<Terms>(Command::Grant(Terms { id: 7, ttl_s: 10, margin_ms: 0 })).unwrap();
-    store.write(put("k", 1, 7));
+fn a_stored_lease_that_has_only_a_timer_lasts_from_its_renewal() {
+    let mut store = Store::leased(0);
+    for table in ["deadlines", "lease_deadlines"] {
+        store.host.containers().unwrap().clear_at_rest(table);
+    }
     store.pass(6250);
-    store.rules = SlotRules::of(Behaviour::LATEST);
     renew(&mut store, &[7]).unwrap();
-    store.lasts(10_000);
+    store.pass(3750);
+    store.call::<()>(Command::Expire(7)).unwrap();
+    store.lasts(6250);
 }

@@ -95,13 +95,10 @@ fn holds_delay_each_sweep_for_an_hour_at_most() {
 }
 
 #[test]
-fn large_values_are_swept_in_several_steps_since_0_4_0() {
-    for (behaviour, left_mib) in [(Behaviour::V0_3_0, [1, 1]), (Behaviour::V0_4_0, [4, 1])] {
-        let mut store = compacted(12, 1 << 20);
-        (store.rules, store.has_timers) = (SlotRules::of(behaviour), false);
-        for left in left_mib {
-            store.call::<()>(Command::Sweep).unwrap();
-            assert_eq!(store.call::<u64>(Command::Size).unwrap() >> 20, left);
-        }
+fn large_values_are_swept_in_several_steps() {
+    let mut store = Store { has_timers: false, ..compacted(12, 1 << 20) };
+    for left_mib in [4, 1] {
+        store.call::<()>(Command::Sweep).unwrap();
+        assert_eq!(store.call::<u64>(Command::Size).unwrap() >> 20, left_mib);
     }
 }

@@ -17,7 +17,7 @@ use super::recent::Recent;
 use crate::envelopes::{Exchange, left, question, random};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
-use crate::quoted_keys::unquoted;
+use crate::headers::unquoted;
 
 /// The length of 128 bits in Base64.
 const ANONYMOUS_KEY_BYTES_MIN: usize = 22;

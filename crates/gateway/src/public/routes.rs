@@ -148,7 +148,7 @@ impl Visit<'_> {
         }
         if let Content::Call { once, .. } = &mut envelope.content {
             *once = Some(match key {
-                Some(key) => Once { key: key.bare, kept_until: None, replaces: None },
+                Some(key) => Once { key, kept_until: None, replaces: None },
                 None => {
                     Once { key: Key::of(&random()), kept_until: Some(envelope.not_after), replaces: None }
                 }

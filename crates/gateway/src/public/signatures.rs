@@ -26,7 +26,6 @@ impl Signatures {
 async fn run(mut queue: mpsc::Receiver<(Claim, oneshot::Sender<bool>)>) {
     // Each envelope has its own nonce, so a cache would not help.
     let verifier = Verifier::new(0);
-    verifier.verify_together();
     while let Some(first) = queue.recv().await {
         // The requests that have arrived join the batch.
         yield_now().await;

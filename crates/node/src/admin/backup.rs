@@ -135,6 +135,8 @@ impl Serving {
 
     /// The replica may have dropped the snapshot after `slot` since this connection offered it.
     fn keep(&mut self, slot: Slot, stored: Option<Certified>) -> Option<Offer> {
+        // A converted snapshot has no certificate of its own.
+        let stored = stored.filter(|(it, snapshot)| it.checkpoint.digest == snapshot.digest());
         self.held = self.held.take().filter(|(it, _)| it.checkpoint.slot == slot).or(stored);
         let (certificate, snapshot) = self.held.as_ref()?;
         Some(Offer { certificate: certificate.clone(), count: snapshot.count(), root: snapshot.root() })
@@ -193,5 +195,13 @@ mod tests {
             serving.keep(Slot(asked), Some(stored)).unwrap().certificate.checkpoint.slot.0
         });
         assert_eq!(offered, [8, 8, 9]);
+    }
+
+    #[test]
+    fn a_snapshot_that_differs_from_its_certificate_is_not_offered() {
+        let snapshot = Snapshot::of_sections(Section::of_all(&[Chunk::new(vec![1])]));
+        let checkpoint = Checkpoint { slot: Slot(8), digest: smr_crypto::Digest::default() };
+        let stored = (CheckpointCertificate { checkpoint, votes: Vec::new() }, Arc::new(snapshot));
+        assert_eq!(Serving::default().keep(Slot(8), Some(stored)), None);
     }
 }

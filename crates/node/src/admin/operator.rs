@@ -1,7 +1,7 @@
 //! The operator protocol, by which the administrator asks and controls a replica. The connection proves the
 //! administrator's key, which the genesis names, or that of a zone's supervisor (`zone`). Each question and
-//! each answer is a frame of JSON, so that replicas and administrators of different versions understand each
-//! other as far as possible.
+//! each answer is a frame of JSON. An upgrade asks replicas of another format for their status and lets them
+//! finish, so the names and the defaults of those messages must stay.
 
 mod client;
 pub(crate) mod zone;
@@ -11,15 +11,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smr_crypto::{Digest, PublicKey};
-use smr_replica::programs::{Programs, Release};
+use smr_replica::programs::Programs;
 use smr_replica::vitals::Vitals;
 use smr_replica::witness::{Accepted, Difference};
 use smr_replica::{
-    AgreedSettings, CheckpointOrder, Event, NewAdministrator, NewRights, NewScheduling, NewSettings,
-    OldShares, Phase, ReadmissionCertificate, Reconfiguration, RestartCertificate, Rights, Scheduling,
-    Settings, Upgrade, Version, ZoneGrant,
+    AgreedSettings, Event, FORMAT, OldShares, Phase, ReadmissionCertificate, RestartCertificate, Rights,
+    Scheduling, Settings, ZoneGrant,
 };
 use smr_transport::frame::{read_frame, write_frame};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, ServiceId, Slot, Timestamp, View};
@@ -34,6 +33,7 @@ use crate::admin::statement::{ServiceStatement, SignedServiceStatement};
 use crate::admin::tuned::Tuned;
 use crate::clock::clock;
 use crate::dir::local::{Checkpoints, Clients, Local};
+use crate::dir::public_file::first_format;
 use crate::metrics::PeerReport;
 use crate::metrics::command_times::CommandTimes;
 use crate::metrics::memory::Memory;
@@ -68,17 +68,11 @@ pub enum Ask {
     Stop,
     /// Shows the grant of a zone's supervisor, which comes first on its connections.
     Zone(Box<ZoneGrant>),
-}
-
-/// Commands of the administrator since release 0.3.0. [`Ask`] and [`Order`] are released, so they get no
-/// further variants.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum LaterAsk {
     /// Gives up the history that the replica witnessed, if its replay differs in `slot`.
-    AcceptReplay { slot: Slot, accepted: Accepted },
-    /// Any order for the log. One that [`Order`] has too is the same JSON, so earlier releases accept it.
-    Order(smr_replica::Order),
+    AcceptReplay {
+        slot: Slot,
+        accepted: Accepted,
+    },
     /// A replica in memory writes its state and its log to a store, and then takes no further step.
     Dump,
     /// Links the two replicas of a planned replacement.
@@ -86,55 +80,18 @@ enum LaterAsk {
     /// Reads ended slots for an archive.
     Tail(crate::store::tail::Query),
     /// As [`backup::Question::Chunks`], for a reader that wants only some sections.
-    Chunks { section: u32, chunk: u8, sections_max: usize },
+    Chunks {
+        section: u32,
+        chunk: u8,
+        sections_max: usize,
+    },
     /// The number of chunks of each section of the kept snapshot.
     Lengths,
 }
 
-impl LaterAsk {
-    /// `None` if the replica is ending.
-    async fn answer(self, runtime: &Runtime, backup: &mut Serving) -> Option<Answer> {
-        match self {
-            LaterAsk::AcceptReplay { slot, accepted } => {
-                step(runtime, Event::AcceptReplay { slot, accepted }).await
-            }
-            LaterAsk::Order(order) => step(runtime, Event::Order(order)).await,
-            LaterAsk::Pair(pairing) => step(runtime, Event::Paired(pairing)).await,
-            LaterAsk::Tail(query) => backup.tail(runtime, query).await,
-            LaterAsk::Chunks { section, chunk, sections_max } => {
-                Some(backup.chunks(section, chunk, sections_max))
-            }
-            LaterAsk::Lengths => Some(backup.lengths()),
-            LaterAsk::Dump if runtime.genesis.durable => Some(Answer::Refused("it has a store".to_owned())),
-            LaterAsk::Dump => {
-                let (reply, written) = oneshot::channel();
-                runtime.control.send(Control::Dump(reply)).await.ok()?;
-                Some(
-                    written
-                        .await
-                        .ok()?
-                        .map_or_else(|why| Answer::Refused(why.to_string()), |()| Answer::Ordered),
-                )
-            }
-        }
-    }
-}
-
-/// [`Answer::Status`] with a further field, which earlier releases ignore. [`NodeStatus`] is released, so it
-/// gets no further fields itself.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum LaterAnswer {
-    Status {
-        #[serde(flatten)]
-        status: NodeStatus,
-        vitals: Vitals,
-    },
-}
-
-/// The orders of release 0.2.0. [`Client::submit`] sends any order for the log, also later ones.
+/// An order that the pure replica follows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(remote = "Self", rename_all = "snake_case")]
 pub enum Order {
     /// Seals the configuration: the replica votes for nothing more in it, and decides no slot above `slot`.
     #[serde(rename = "cease")]
@@ -151,23 +108,9 @@ pub enum Order {
     /// Takes a checkpoint soon that covers all commands that were acknowledged so far. The service continues
     /// meanwhile.
     TakeCheckpoint,
-    /// Allows a checkpoint before the next regular one, for [`Order::Finish`] and [`Order::TakeCheckpoint`].
-    /// Without it they take longer.
-    Checkpoint(CheckpointOrder),
-    /// Proposes a later version of the service's behaviour. All replicas switch to it in the same slot.
-    Upgrade(Upgrade),
-    /// Proposes the program that executes from then on.
-    Release(Release),
-    /// Proposes agreed settings. All replicas use them from the next configuration on.
-    Settings(NewSettings),
-    /// Proposes another scheduler. All replicas use it from the next configuration on.
-    Schedule(NewScheduling),
-    /// Proposes other rights of clients. They hold from their slot on.
-    Rights(NewRights),
-    /// Proposes another group, or sends the current members to a replica that was away.
-    Reconfigure(Box<Reconfiguration>),
-    /// Proposes another key for the administrator.
-    Administrator(Box<NewAdministrator>),
+    /// The replica offers it to the log until it has taken effect. In JSON, it has the name of its own kind.
+    #[serde(skip)]
+    Signed(smr_replica::Order),
 }
 
 impl Order {
@@ -177,15 +120,27 @@ impl Order {
             Order::Restart(certificate) => Event::Restart(certificate),
             Order::Finish => Event::Finish,
             Order::TakeCheckpoint => Event::TakeCheckpoint,
-            Order::Checkpoint(order) => Event::Order(order.into()),
-            Order::Upgrade(order) => Event::Order(order.into()),
-            Order::Release(order) => Event::Order(order.into()),
-            Order::Settings(order) => Event::Order(order.into()),
-            Order::Schedule(order) => Event::Order(order.into()),
-            Order::Rights(order) => Event::Order(order.into()),
-            Order::Reconfigure(order) => Event::Order((*order).into()),
-            Order::Administrator(order) => Event::Order((*order).into()),
+            Order::Signed(order) => Event::Order(order),
         }
+    }
+}
+
+impl Serialize for Order {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Order::Signed(order) => Serialize::serialize(order, serializer),
+            direct => Order::serialize(direct, serializer),
+        }
+    }
+}
+
+// `#[serde(untagged)]` cannot read maps whose keys are numbers.
+impl<'de> Deserialize<'de> for Order {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Order, D::Error> {
+        let json = serde_json::Value::deserialize(deserializer)?;
+        Order::deserialize(&json)
+            .or_else(|_| serde_json::from_value(json).map(Order::Signed))
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -282,12 +237,9 @@ pub struct NodeStatus {
     #[serde(default)]
     pub clock: Option<Timestamp>,
     pub phase: NodePhase,
-    /// Version of the service's behaviour at slot `executed`.
-    #[serde(default)]
-    pub version: Version,
-    /// Latest version that the program of the replica supports.
-    #[serde(default)]
-    pub follows: Version,
+    /// The [`FORMAT`] of the replica's state.
+    #[serde(default = "first_format")]
+    pub version: u16,
     /// SHA-256 of the program that the replica runs.
     #[serde(default)]
     pub program: Option<Digest>,
@@ -321,7 +273,7 @@ pub struct NodeStatus {
     /// The reason why the replica refused the last order to end this configuration.
     #[serde(default)]
     pub not_restarted: Option<String>,
-    /// Identity keys of the members, by number. Earlier releases do not report them, and never change them.
+    /// Identity keys of the members, by number.
     #[serde(default)]
     pub members: Vec<PublicKey>,
     /// Name of the present protocol.
@@ -330,8 +282,7 @@ pub struct NodeStatus {
     /// The reason why the last order for other members cannot be followed now.
     #[serde(default)]
     pub not_reconfigured: Option<String>,
-    /// Key of the administrator that the replica obeys. Earlier releases do not report it, and never change
-    /// it.
+    /// Key of the administrator that the replica obeys.
     #[serde(default)]
     pub administrator: Option<PublicKey>,
     /// Whether the members have yet to get their shares of the service key after a change.
@@ -355,16 +306,15 @@ pub struct NodeStatus {
     /// Commands that wait to be ordered.
     pub waiting: usize,
     pub sessions: usize,
-    /// Bytes of the application's state at the last checkpoint. Earlier releases do not report it.
+    /// Bytes of the application's state at the last checkpoint.
     #[serde(default)]
     pub state_bytes: Option<u64>,
-    /// Commands of clients that the log has admitted, under the rules of release 0.3.0.
+    /// Commands of clients that the log has admitted.
     #[serde(default)]
     pub admitted_commands: u64,
     /// Commands that this process has answered alone, without a slot.
     #[serde(default)]
     pub reads_at_rest: u64,
-    /// Earlier releases do not report it.
     #[serde(default)]
     pub memory: Option<Memory>,
     /// Number of connections.
@@ -409,7 +359,7 @@ pub struct NodeStatus {
     /// The agreed settings after the next change of configuration, if one is pending.
     #[serde(default)]
     pub agreed: AgreedSettings,
-    /// The scheduler of the application. Earlier releases do not report it, and never change it.
+    /// The scheduler of the application.
     #[serde(default)]
     pub scheduling: Option<Scheduling>,
     /// Whether the application is atomic.
@@ -420,7 +370,6 @@ pub struct NodeStatus {
     /// Of all streams.
     #[serde(default)]
     pub consumers: Vec<smr_wire::stream::ConsumerStatus>,
-    /// Earlier releases do not report it, and never change it.
     #[serde(default)]
     pub checkpoints: Option<Checkpoints>,
     /// What clients may do after the last admitted slot.
@@ -432,14 +381,14 @@ pub struct NodeStatus {
     /// Number of commands that compute without end in threads that the replica has given up.
     #[serde(default)]
     pub endless: u32,
-    /// Whether `digest` may differ from that of other replicas for now.
-    #[serde(default)]
-    pub compares: bool,
     #[serde(default)]
     pub commands: CommandTimes,
     pub counters: BTreeMap<String, u64>,
     /// Observations about the other replicas.
     pub peers: Vec<PeerReport>,
+    /// The supervisor of a zone gets the default.
+    #[serde(default)]
+    pub vitals: Vitals,
 }
 
 impl NodeStatus {
@@ -450,8 +399,9 @@ impl NodeStatus {
     }
 
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
-        let Standing { status, core_silent, forgot, endless, is_atomic, recent_slots, consumers, .. } =
-            standing;
+        let Standing {
+            status, core_silent, forgot, endless, is_atomic, recent_slots, consumers, vitals, ..
+        } = standing;
         let voters = status.voters;
         NodeStatus {
             service: runtime.service,
@@ -466,8 +416,7 @@ impl NodeStatus {
             family_cpu_us: crate::metrics::proc::family_cpu_us(),
             clock: Some(clock()),
             phase: status.phase.into(),
-            version: status.version,
-            follows: Version::LATEST,
+            version: FORMAT,
             program: Some(status.program),
             programs: status.programs,
             unreleased: status.unreleased,
@@ -526,13 +475,13 @@ impl NodeStatus {
             rights: status.rights,
             program_faults: status.program_faults.iter().map(ProgramFault::of).collect(),
             endless,
-            compares: status.compares,
             commands: CommandTimes {
                 answer_median_us: runtime.clients.admission.answer_median_us(),
                 ..runtime.metrics.commands.report()
             },
             counters: runtime.metrics.report(),
             peers: runtime.metrics.peers(),
+            vitals,
         }
     }
 }
@@ -574,18 +523,8 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
         let answer = match (serde_json::from_slice(&bytes), asker) {
             // The key was replaced since the connection began.
             (_, Asker::Administrator(key)) if *key != runtime.known().administrator => return,
-            (Ok(Ask::Status), Asker::Administrator(_)) => {
-                let Some((status, vitals)) = report(runtime).await else { return };
-                match send(&mut writer, &LaterAnswer::Status { status, vitals }, None).await {
-                    Ok(()) => continue,
-                    Err(_) => return,
-                }
-            }
             (Ok(ask), Asker::Administrator(_)) => answer(runtime, &mut backup, ask).await,
             (Ok(ask), Asker::Zone(grant)) => zone::answer(runtime, grant, ask).await,
-            (Err(_), Asker::Administrator(_)) if let Ok(ask) = serde_json::from_slice(&bytes) => {
-                LaterAsk::answer(ask, runtime, &mut backup).await
-            }
             (Err(error), _) => Some(Answer::Refused(error.to_string())),
         };
         let Some(answer) = answer else { return };
@@ -602,7 +541,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(runtime: &Runtime, stream: 
 /// Sends an answer, and the data that belong to it.
 async fn send<W: AsyncWrite + Unpin>(
     writer: &mut W,
-    answer: &impl Serialize,
+    answer: &Answer,
     data: Option<Vec<u8>>,
 ) -> io::Result<()> {
     write_frame(writer, &serde_json::to_vec(answer).expect("an answer has text keys only")).await?;
@@ -661,19 +600,27 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
         Ask::Backup(question) => backup.answer(runtime, question).await?,
         Ask::Stop => Answer::Stopping,
         Ask::Zone(_) => Answer::Refused("the administrator needs no grant".to_owned()),
+        Ask::AcceptReplay { slot, accepted } => step(runtime, Event::AcceptReplay { slot, accepted }).await?,
+        Ask::Dump => dump(runtime).await?,
+        Ask::Pair(pairing) => step(runtime, Event::Paired(pairing)).await?,
+        Ask::Tail(query) => backup.tail(runtime, query).await?,
+        Ask::Chunks { section, chunk, sections_max } => backup.chunks(section, chunk, sections_max),
+        Ask::Lengths => backup.lengths(),
     })
 }
 
 /// `None` if the replica is ending.
-async fn step(runtime: &Runtime, event: Event) -> Option<Answer> {
-    // In the log, it would halt every replica.
-    if let Event::Order(smr_replica::Order::Upgrade(upgrade)) = &event
-        && upgrade.version.is_unreleased()
-    {
-        let version = upgrade.version;
-        let why = format!("this program cannot behave as under {version}: use `smrcloud` of a release");
-        return Some(Answer::Refused(why));
+async fn dump(runtime: &Runtime) -> Option<Answer> {
+    if runtime.genesis.durable {
+        return Some(Answer::Refused("it has a store".to_owned()));
     }
+    let (reply, written) = oneshot::channel();
+    runtime.control.send(Control::Dump(reply)).await.ok()?;
+    Some(written.await.ok()?.map_or_else(|why| Answer::Refused(why.to_string()), |()| Answer::Ordered))
+}
+
+/// `None` if the replica is ending.
+async fn step(runtime: &Runtime, event: Event) -> Option<Answer> {
     runtime.control.send(Control::Step(event)).await.ok()?;
     Some(Answer::Ordered)
 }
@@ -688,22 +635,16 @@ fn adapt(runtime: &Runtime, change: impl FnOnce(&mut Local)) {
 
 /// `None` if the replica is ending.
 pub(crate) async fn status(runtime: &Runtime) -> Option<NodeStatus> {
-    report(runtime).await.map(|(status, _)| status)
-}
-
-/// `None` if the replica is ending.
-pub(crate) async fn report(runtime: &Runtime) -> Option<(NodeStatus, Vitals)> {
     let (reply, answer) = oneshot::channel();
     runtime.control.send(Control::Status(reply)).await.ok()?;
-    let mut standing = answer.await.ok()?;
-    let vitals = std::mem::take(&mut standing.vitals);
+    let standing = answer.await.ok()?;
     let is_dumped = standing.is_dumped;
     let mut status = NodeStatus::new(runtime, standing);
     if is_dumped {
         let why = "it has written its state to disk for a rescue";
         (status.phase, status.halted) = (NodePhase::Halted, Some(why.to_owned()));
     }
-    Some((status, vitals))
+    Some(status)
 }
 
 fn service(runtime: &Runtime) -> Option<SignedServiceStatement> {
@@ -716,29 +657,44 @@ fn service(runtime: &Runtime) -> Option<SignedServiceStatement> {
 mod tests {
     use smr_consensus::ProtocolName;
     use smr_crypto::IdentityKey;
-    use smr_replica::Membership;
-    use smr_replica::programs::Begins;
+    use smr_replica::programs::{Begins, Release};
+    use smr_replica::{
+        CheckpointOrder, Membership, NewAdministrator, NewRights, NewScheduling, NewSettings, Reconfiguration,
+    };
 
     use super::*;
 
     #[test]
-    fn a_submitted_order_of_an_earlier_release_is_the_json_that_its_replicas_read() {
+    fn a_signed_order_has_the_name_of_its_kind_and_each_order_reads_back() {
         let (key, service) = (&IdentityKey::from_seed(&[9; 32]), ServiceId(Digest::default()));
         let number = ConfigurationNumber(2);
-        let group = Membership { protocol: ProtocolName::Pbft, faults: 1, members: Vec::new() };
-        for released in [
-            Order::Checkpoint(CheckpointOrder::sign(key, service, Slot(8))),
-            Order::Upgrade(Upgrade::sign(key, service, Version::LATEST)),
-            Order::Release(Release::sign(key, service, 1, Begins::AtOnce, Vec::new())),
-            Order::Settings(NewSettings::sign(key, service, AgreedSettings::default())),
-            Order::Schedule(NewScheduling::sign(key, service, number, Scheduling::auto())),
-            Order::Rights(NewRights::sign(key, service, Rights::default())),
-            Order::Reconfigure(Box::new(Reconfiguration::sign(key, service, number, group.voters(), group))),
-            Order::Administrator(Box::new(NewAdministrator::sign(key, key, service, number))),
-        ] {
-            let Event::Order(order) = released.clone().event() else { panic!("{released:?}") };
-            let submitted = serde_json::to_string(&LaterAsk::Order(order)).unwrap();
-            assert_eq!(submitted, serde_json::to_string(&Ask::Order(released)).unwrap());
+        let members = crate::fuzzers::genesis().members.clone();
+        let group = Membership { protocol: ProtocolName::Pbft, faults: 1, members };
+        let signed: [(&str, smr_replica::Order); 7] = [
+            ("checkpoint", CheckpointOrder::sign(key, service, Slot(8)).into()),
+            ("release", Release::sign(key, service, 1, Begins::AtOnce, Vec::new()).into()),
+            ("settings", NewSettings::sign(key, service, AgreedSettings::default()).into()),
+            ("schedule", NewScheduling::sign(key, service, number, Scheduling::auto()).into()),
+            ("rights", NewRights::sign(key, service, Rights::default()).into()),
+            ("reconfigure", Reconfiguration::sign(key, service, number, group.voters(), group).into()),
+            ("administrator", NewAdministrator::sign(key, key, service, number).into()),
+        ];
+        let seal = Order::Seal { configuration: number, slot: Slot(7) };
+        let direct = [("cease", seal), ("finish", Order::Finish), ("take_checkpoint", Order::TakeCheckpoint)];
+        for (name, order) in
+            signed.map(|(name, order)| (name, Order::Signed(order))).into_iter().chain(direct)
+        {
+            let ask = Ask::Order(order);
+            let json = serde_json::to_string(&ask).unwrap();
+            let rest = json.strip_prefix(r#"{"order":"#).unwrap().trim_start_matches('{');
+            assert!(rest.starts_with(&format!("\"{name}\"")), "{json}");
+            assert_eq!(serde_json::from_str::<Ask>(&json).unwrap(), ask);
         }
+    }
+
+    #[test]
+    fn an_unknown_order_is_refused_as_unknown() {
+        let error = serde_json::from_str::<Ask>(r#"{"order":{"dance":1}}"#).unwrap_err();
+        assert!(OperatorError::Refused(error.to_string()).is_unknown(), "{error}");
     }
 }

@@ -1,7 +1,7 @@
 //! Mistakes of the program, as an operator sees them.
 
 use serde::{Deserialize, Serialize};
-use smr_replica::settling::{Entry, FaultKind};
+use smr_replica::confirmation::{Entry, FaultKind};
 use smr_wire::Slot;
 
 /// A command that a mistake of the program cost its reply.
@@ -29,7 +29,7 @@ pub enum ProgramFaultKind {
 }
 
 impl ProgramFault {
-    pub(crate) fn of(fault: &smr_replica::settling::ProgramFault) -> ProgramFault {
+    pub(crate) fn of(fault: &smr_replica::confirmation::ProgramFault) -> ProgramFault {
         let (kind, entries) = match &fault.kind {
             FaultKind::Endless => (ProgramFaultKind::Endless, &[][..]),
             FaultKind::Reply => (ProgramFaultKind::Reply, &[][..]),

@@ -5,7 +5,6 @@ use smr_text::untrusted::one_line;
 
 /// A setting that a replica has derived from its measurements.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Tuned {
     /// Its name, as in the section `[settings]`.
     pub setting: String,

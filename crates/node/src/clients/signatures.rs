@@ -115,7 +115,6 @@ mod tests {
     #[tokio::test]
     async fn a_wrong_signature_spoils_none_that_are_checked_with_it() {
         let verifier = Arc::new(Verifier::new(0));
-        verifier.verify_together();
         let checking = Arc::new(Checking::start(verifier, NonZeroUsize::MIN));
         let checks = (1..=40u8).map(|seed| {
             let (key, statement) = (IdentityKey::from_seed(&[seed; 32]), Digest::of("TEST", &[&[seed]]));

@@ -27,7 +27,7 @@ pub(crate) struct Socket {
     pub(crate) speaks_for: BTreeSet<ClientId>,
     /// The last commands that were answered here. The client may find the signature of such a reply wrong.
     pub(crate) answered: VecDeque<Key>,
-    /// The most that any request has accepted. A client of an earlier release cannot read a cosigned push.
+    /// The most that any request has accepted. Not every client can read a cosigned push.
     pub(crate) accepts: Accepts,
     pub(crate) address: IpAddr,
     /// Time of the last request.

@@ -28,9 +28,6 @@ const BYTES_MAX: usize = 64 << 10;
 /// How often to read the file while a member is not reached.
 const POLL: Duration = Duration::from_millis(200);
 
-/// The name of [`write()`] in release 0.2.0.
-pub use self::write as tell;
-
 /// Writes the addresses of all members, ordered by id, to the directory `dir` of a replica.
 ///
 /// # Errors

@@ -45,15 +45,21 @@ pub(crate) fn read_chunks(path: &Path) -> Result<Vec<Chunk>, FileError> {
     chunks(BufReader::new(file)).map_err(|error| FileError::io(path, error))
 }
 
-/// The state to which the genesis commits. Empty if it names none.
+/// The state to which the genesis commits, in the format of this program. Empty if it names none.
 pub(crate) fn read(dir: &Path, genesis: &Genesis) -> Result<Vec<Chunk>, FileError> {
-    let Some(expected) = genesis.initial_state() else { return Ok(Vec::new()) };
+    let Some(stored) = read_stored(dir, genesis)? else { return Ok(Vec::new()) };
+    smr_migrate::host(stored.chunks()).map_err(|error| FileError::malformed(&dir.join(INITIAL_FILE), &error))
+}
+
+/// The state to which the genesis commits, in its stored format.
+pub(crate) fn read_stored(dir: &Path, genesis: &Genesis) -> Result<Option<InitialState>, FileError> {
+    let Some(expected) = genesis.initial_state() else { return Ok(None) };
     let path = dir.join(INITIAL_FILE);
     let state = InitialState::of_chunks(read_chunks(&path)?);
     if state.digest() != *expected {
         return Err(FileError::malformed(&path, &"the genesis names another state"));
     }
-    Ok(state.chunks().to_vec())
+    Ok(Some(state))
 }
 
 fn chunks(mut file: impl Read) -> io::Result<Vec<Chunk>> {
@@ -77,22 +83,21 @@ mod tests {
 
     use super::*;
     use crate::fuzzers::genesis;
-    use smr_replica::{FirstConfiguration, Version};
+    use smr_replica::FirstConfiguration;
 
     #[test]
     fn a_replica_begins_only_with_the_state_that_the_genesis_names() {
         let dir = tempfile::tempdir().unwrap();
         let state = InitialState::of_chunks(vec![Chunk::new(b"one".to_vec()), Chunk::new(b"two".to_vec())]);
-        let genesis =
-            Genesis::with_state(FirstConfiguration::clone(&genesis()), Version::LATEST, state.digest());
+        let genesis = Genesis::with_state(FirstConfiguration::clone(&genesis()), state.digest());
         assert!(read(dir.path(), &genesis).is_err(), "it is missing");
         write(dir.path(), &state).unwrap();
-        assert_eq!(read(dir.path(), &genesis).unwrap(), state.chunks());
+        assert_eq!(read_stored(dir.path(), &genesis).unwrap().unwrap().chunks(), state.chunks());
         let path = dir.path().join(INITIAL_FILE);
         let whole = fs::read(&path).unwrap();
         for damaged in [&whole[..7], &[&whole[..5], &b"x"[..], &whole[6..]].concat()] {
             fs::write(&path, damaged).unwrap();
-            assert!(matches!(read(dir.path(), &genesis), Err(FileError::Malformed { .. })));
+            assert!(matches!(read_stored(dir.path(), &genesis), Err(FileError::Malformed { .. })));
         }
     }
 }

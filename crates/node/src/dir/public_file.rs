@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_os::files::{self, FileError, Secrecy};
-use smr_replica::{Incarnations, Version};
+use smr_replica::Incarnations;
 use smr_wire::client::FaultModel;
 
 use crate::dir::identity::Public;
@@ -19,18 +19,22 @@ pub const PUBLIC_BYTES_MAX: usize = 64 << 10;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PublicFile {
     pub replica: Public,
-    /// Both incarnations; `replica.incarnation` is the one on which the present protocol counts. Earlier
-    /// releases do not report them, nor does a replica that waits for its genesis.
+    /// Both incarnations; `replica.incarnation` is the one on which the present protocol counts. `None`
+    /// while the replica waits for its genesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnations: Option<Incarnations>,
     pub pid: u32,
-    /// Where the replica answers questions of monitoring. Earlier releases do not.
+    /// Where the replica answers questions of monitoring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<SocketAddr>,
-    /// The latest version at which a service of this program can begin. Releases 0.1.0 and 0.2.0 do not
-    /// report it, and their agents do not pass it on. They read no genesis that names a version.
-    #[serde(default)]
-    pub begins: Version,
+    /// The [`smr_replica::FORMAT`] of the replica's program.
+    #[serde(default = "first_format")]
+    pub begins: u16,
+}
+
+/// The format of a program that reports none.
+pub(crate) fn first_format() -> u16 {
+    1
 }
 
 impl PublicFile {

@@ -28,7 +28,6 @@ pub const LATENCY_BOUNDS_US: [u64; 15] = [
 /// The commands that one replica has executed since its process started.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CommandTimes {
     pub verbs: BTreeMap<String, VerbTimes>,
     /// Samples in which a command computed.
@@ -46,7 +45,6 @@ pub struct CommandTimes {
 /// The commands with one verb.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct VerbTimes {
     pub count: u64,
     pub refusals: u64,

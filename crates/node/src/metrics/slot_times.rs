@@ -16,7 +16,6 @@ const COMMAND_TIME_MIN: Duration = Duration::from_micros(500);
 
 /// The last slots with several commands, under the current scheduler.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecentSlots {
     pub measured: u32,
     /// Those that took longer to execute than to order.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_crypto::{Digest, PublicKey};
-use smr_replica::Version;
 use smr_transport::dial::{self, dial};
 use smr_transport::tls::{
     self, ALPN_CLIENT, ALPN_CLIENT_ADDRESSES, ALPN_CLIENT_COSIGNED, ALPN_CLIENT_KNOWN, ALPN_CLIENT_TIMED,
@@ -73,7 +72,7 @@ pub(crate) struct Accepted {
 /// Messages that a client understands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Hears {
-    /// Those of every release.
+    /// Those of every protocol.
     Usual,
     /// Also [`smr_wire::FromContact::Addresses`].
     Addresses,
@@ -82,32 +81,18 @@ pub(crate) enum Hears {
 }
 
 #[derive(Clone)]
-pub(crate) struct Acceptor {
-    first: Arc<ServerConfig>,
-    /// Also offers clients to send deadlines, to hear of new addresses, and to be known by their channel. It
-    /// offers cosigned replies before the service gives any, so an upgrade needs no new connections.
-    known: Arc<ServerConfig>,
-}
+pub(crate) struct Acceptor(Arc<ServerConfig>);
 
 impl Acceptor {
     pub(crate) fn new(own: &ChannelKey) -> Acceptor {
         let [peer, client, operator] = ROLES.map(Role::alpn);
         let [cosigned, known, addresses, timed] = LATER;
-        Acceptor {
-            first: tls::server_config(own, &[peer, client, operator]),
-            known: tls::server_config(own, &[peer, cosigned, known, addresses, timed, client, operator]),
-        }
+        Acceptor(tls::server_config(own, &[peer, cosigned, known, addresses, timed, client, operator]))
     }
 
-    /// Completes the handshake, within `time_limit`. `version` is that of the service's behaviour.
-    pub(crate) async fn accept(
-        &self,
-        arrived: Arrived,
-        version: Version,
-        time_limit: Duration,
-    ) -> io::Result<Accepted> {
-        let config = if version >= Version::V0_2_0 { &self.known } else { &self.first };
-        let (stream, peer) = timeout(time_limit, arrived.arrival.accept(config)).await??;
+    /// Completes the handshake, within `time_limit`.
+    pub(crate) async fn accept(&self, arrived: Arrived, time_limit: Duration) -> io::Result<Accepted> {
+        let (stream, peer) = timeout(time_limit, arrived.arrival.accept(&self.0)).await??;
         let role = role(|role| role.alpn() == peer.alpn || is_later(*role, &peer.alpn))?;
         let hears = match &*peer.alpn {
             ALPN_CLIENT_KNOWN | ALPN_CLIENT_COSIGNED => {

@@ -110,8 +110,6 @@ fn is_taken(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use smr_replica::Version;
-
     use crate::net::channel::{Acceptor, Arrived};
     use std::net::Ipv4Addr;
 
@@ -139,7 +137,7 @@ mod tests {
         let address = itself.local_addr().unwrap();
         let answer = async {
             let arrived = Arrived::hear(itself.accept().await.unwrap().0, TIMEOUT).await.unwrap();
-            Acceptor::new(&own).accept(arrived, Version::LATEST, TIMEOUT).await.unwrap()
+            Acceptor::new(&own).accept(arrived, TIMEOUT).await.unwrap()
         };
         let (_, bound) = tokio::join!(answer, bind(address, Some(&own), Duration::from_secs(1)));
         assert!(bound.unwrap_err().to_string().contains("another process of this replica"));

@@ -42,8 +42,9 @@ pub const RECORD: &str = "record";
 /// The part of the next program. It ignores further arguments.
 pub const PLAY: &str = "play";
 
-/// Begins the file. The programs may be of two releases, so it changes with the encoding of a [`Recording`].
-const FORMAT: u32 = 1;
+/// Begins the file. Two programs share that, so the number changes with the encoding of a [`Recording`],
+/// which includes the format of its state.
+const FORMAT: u32 = 2;
 
 /// A failure is only printed.
 type Failure = Box<dyn Error>;
@@ -85,7 +86,11 @@ fn record(dir: &Path, me: &str, applications: &Applications) -> Result<(), Failu
 fn play(applications: &Applications) -> Result<(), Failure> {
     let mut file = BufReader::new(shared_file()?);
     if u32::deserialize_reader(&mut file)? != FORMAT {
-        return Err("the current program was built with a release whose recordings it cannot read".into());
+        return Err(
+            "it cannot read the recordings of the current program, which has another format; upgrade \
+                    the service with `smrcloud up` first"
+                .into(),
+        );
     }
     let genesis = Genesis::read(Vec::<u8>::deserialize_reader(&mut file)?)?;
     let (mut tally, mut newest, mut skipped) = (Tally::default(), None, None);

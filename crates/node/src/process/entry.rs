@@ -47,7 +47,6 @@ use crate::trusted::{Backing, CoreOptions, Program};
 const USAGE: u8 = 2;
 
 /// The environment variable with the number of threads that execute commands, if it differs from `--workers`.
-/// It is no argument, because programs of earlier releases refuse unknown ones.
 pub const COMMAND_THREADS: &str = "SMRCLOUD_COMMAND_THREADS";
 
 /// The whole `main` of a program that serves the application `name`. `make` creates a new instance of the
@@ -64,12 +63,10 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some(replay::VERB) => replay::run(arguments, &Applications::of(name, make)),
         Some(comparison::VERB) => comparison::run(arguments, &Applications::of(name, make)),
         Some("name") => {
-            let is_asked = arguments.next().is_some_and(|flag| flag == atomicity::FLAG);
-            let application = is_asked.then(make);
-            if application.as_ref().is_some_and(|application| application.state().is_none()) {
-                eprintln!("{}", atomicity::OWN_SNAPSHOT);
+            match arguments.next().filter(|flag| flag == atomicity::FLAG) {
+                Some(_) => println!("{}", Declared::of(&make()).answer(name)),
+                None => println!("{name}"),
             }
-            println!("{}", application.as_ref().map_or(Declared::NotAtomic, Declared::of).answer(name));
             ExitCode::SUCCESS
         }
         _ => {

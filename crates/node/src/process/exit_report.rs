@@ -28,7 +28,7 @@ pub const LAST_WORD_FILE: &str = "last-word.json";
 /// Constant size of [`LAST_WORD_FILE`].
 const BYTES: usize = 4096;
 
-/// The words of a report on a process that got no more memory. [`Cause`] cannot get a variant for it.
+/// The words of a report on a process that got no more memory. Its [`Cause`] says how it ended.
 const OUT_OF_MEMORY: &str = "it ran out of memory";
 
 /// The exit report of a process.

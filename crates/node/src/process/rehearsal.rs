@@ -186,17 +186,16 @@ fn rehearse(
     let program = |error: &dyn ToString| Failure::Program(error.to_string());
     let genesis = read_genesis(&dir.join(GENESIS_FILE)).map_err(|error| no_state(&error))?;
     let genesis = genesis.ok_or_else(|| no_state(&"the replica belongs to no service yet"))?;
-    let (certificate, state) = match read_newest_state(dir, &genesis) {
+    let (certificate, stored) = match read_newest_state(dir) {
         Ok(found) => found.ok_or_else(|| no_state(&"there is no checkpoint on disk yet"))?,
         Err(error @ DiskError::Foreign { .. }) => return Err(program(&error)),
         Err(error) => return Err(no_state(&error)),
     };
-    let (system, chunks) = state.read(&genesis).map_err(|error| program(&error))?;
+    let (system, chunks) = smr_migrate::state(&stored, &genesis).map_err(|error| program(&error))?;
     let applications = start(dir).map_err(|error| program(&error))?;
     let mut task = Task {
         dir: dir.as_os_str().as_encoded_bytes().to_vec(),
         scheduling: system.configurations.current().scheduling.clone(),
-        behaviour: system.version.behaviour(),
         slot: certificate.checkpoint.slot,
         chunks,
         time: system.time.max(clock()),
@@ -216,6 +215,7 @@ fn rehearse(
         Stage::Reversed => {
             let reversed = read_chunks(&file).map_err(|error| program(&error))?;
             let _ = fs::remove_file(&file);
+            let reversed = smr_migrate::host(&reversed).map_err(|error| program(&error))?;
             release::check_reversed(tried.host(), &task.chunks, &reversed).map_err(Failure::Program)?;
             task.chunks = reversed;
         }
@@ -306,7 +306,9 @@ fn migrate_elsewhere(mut task: Task, mut tried: Tried, runs: Runs) -> Result<Vec
 fn compare(rehearsal: &Rehearsal, one: &[MigrationReport], other: &[MigrationReport]) -> Result<(), String> {
     release::compare(one, other).map_err(|why| match rehearsal.has_time() {
         true => why,
-        false => format!("{why}. An agreed time needs a command under format version 11 before this release"),
+        false => {
+            format!("{why}. An agreed time needs a command that the service has executed before this release")
+        }
     })
 }
 

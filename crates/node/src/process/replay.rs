@@ -24,19 +24,21 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use smr_app::HostConfig;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
-use smr_consensus::evidence::decision;
+use smr_consensus::evidence::{batch, decision};
 use smr_consensus::record::Results;
 use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, Record, SystemEntry, Written};
 use smr_crypto::Verifier;
+use smr_migrate::first_release;
+use smr_migrate::tail::Rules;
 use smr_os::files::{self, Secrecy};
-use smr_replica::initial_state::InitialState;
 use smr_replica::programs::Right;
-use smr_replica::system::SystemCommand;
+use smr_replica::system::{SystemCommand, SystemState};
 use smr_replica::witness::Difference;
 use smr_replica::{Configuration, Found, Genesis, Offline, Replica, Scheduling, Snapshot};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use self::run::{Ending, Run, copy_of};
+use super::rehearsal::offline::drive;
 use crate::dir::identity::Identity;
 use crate::dir::initial_state;
 use crate::dir::members;
@@ -69,7 +71,7 @@ pub struct Draft<'a> {
     /// The member for which the program executes. Its directory has the keys.
     pub me: ReplicaId,
     pub keys: &'a Path,
-    /// `None` for the state with which the service began.
+    /// In its stored format, which the program may need. `None` for the state with which the service began.
     pub state: Option<(CheckpointCertificate, Snapshot)>,
     /// All slots after that state, in order.
     pub slots: Vec<(Slot, Batch)>,
@@ -96,13 +98,18 @@ impl Draft<'_> {
         let configuration = match &state {
             None => Configuration::first(genesis),
             Some((_, state)) => {
-                let read = state.read(genesis).map_err(|error| error.to_string());
-                let read = read.map_err(|error| DiskError::Foreign { dir: dir.to_owned(), error });
-                read?.0.configurations.current().clone()
+                let read = smr_migrate::state(state, genesis).map_err(|error| error.to_string());
+                read.map_err(|error| DiskError::Foreign { dir: dir.to_owned(), error })?
+                    .0
+                    .configurations
+                    .current()
+                    .clone()
             }
         };
-        if state.is_none() && genesis.initial_state().is_some() {
-            initial_state::write(dir, &InitialState::of_chunks(initial_state::read(keys, genesis)?))?;
+        if state.is_none()
+            && let Some(initial) = initial_state::read_stored(keys, genesis)?
+        {
+            initial_state::write(dir, &initial)?;
         }
         let before = state.as_ref().map(|(certificate, _)| certificate.checkpoint.slot).unwrap_or_default();
         let last = slots.last().map_or(before, |(slot, _)| *slot);
@@ -137,13 +144,15 @@ const LAST_FILE: &str = "last-slot";
 /// Exists if answers may change, and names the last slot from which a client may have got one.
 const ACCEPTED_FILE: &str = "accepted.json";
 
+/// Exists if the program takes the place of an earlier release. It names the rules of the log.
+const SUCCESSOR_FILE: &str = "successor.json";
+
 const ENDLESS_FILE: &str = "endless.json";
 
 const NOTE_BYTES_MAX: usize = 4096;
 
 /// A command that does not end. No command or timer has run from its slot on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Endless {
     /// The slot in which it runs.
     pub slot: Slot,
@@ -158,6 +167,15 @@ pub struct Endless {
 /// An IO error.
 pub fn accept_changes(dir: &Path, answered: Slot) -> Result<(), DiskError> {
     write_note(&dir.join(ACCEPTED_FILE), &answered)
+}
+
+/// Lets a program execute the draft in `dir` in the place of an earlier release, by these rules. It has to
+/// get the stored results.
+///
+/// # Errors
+/// An IO error.
+pub fn succeed(dir: &Path, rules: Rules) -> Result<(), DiskError> {
+    write_note(&dir.join(SUCCESSOR_FILE), &rules)
 }
 
 /// The command that the program has left out of the draft in `dir`.
@@ -184,12 +202,13 @@ fn written(configuration: &Configuration, protocol: ProtocolName, slot: Slot, ba
     Written { configuration: configuration.number, record: decision(protocol, slot, batch) }
 }
 
-/// The state that a program has left in the directory of its draft. Its certificate has no votes.
+/// The state that a program has left in the directory of its draft, in the format of that program. Its
+/// certificate has no votes.
 ///
 /// # Errors
 /// It cannot be read.
-pub fn result(dir: &Path, genesis: &Genesis) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
-    read_newest_state(dir, genesis)
+pub fn result(dir: &Path) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
+    read_newest_state(dir)
 }
 
 /// Runs the command with the arguments after [`VERB`]. It returns 0 if the state is in the directory, and
@@ -233,25 +252,43 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
     let place = identity.identity().public();
     let Opened { store, found, incarnation, .. } = recovery::open(dir, &genesis, me, place, true)?;
     let (initial, configuration) = match &found.checkpoint {
-        Some((_, state)) => (Vec::new(), state.read(&genesis)?.0.configurations.current().clone()),
+        Some((_, state)) => (Vec::new(), state.read()?.0.configurations.current().clone()),
         None => (initial_state::read(dir, &genesis)?, Configuration::first(&genesis)),
     };
-    let order = members::read(keys, &genesis)?.filter(|_| found.checkpoint.is_some());
-    let found = Found { initial, order, ..found };
-    let verifier = Arc::new(Verifier::new(SIGNATURES_REMEMBERED));
-    let replica = Replica::resume(genesis.clone(), me, identity.secrets(), incarnation, verifier, found);
-    let answered: Option<Slot> = files::read_json(&dir.join(ACCEPTED_FILE), NOTE_BYTES_MAX)?;
-    let mut running = program::running(keys)?;
-    if answered.is_some() {
-        running.right = Right::All;
-    }
-    let replica = replica?.running(running);
-    let mut offline = Offline { last, void_from: last.next(), accepts_changes: running.right == Right::All };
-    let (slot, snapshot) = loop {
-        match Run::start(replica.clone(), offline, (&genesis, &configuration), applications)?
-            .finish(answered)?
-        {
-            Ending::State(slot, snapshot) => break (slot, snapshot),
+    let successor: Option<Rules> = files::read_json(&dir.join(SUCCESSOR_FILE), NOTE_BYTES_MAX)?;
+    let found = Found { initial, ..found };
+    let (slot, snapshot) = if successor == Some(Rules::FirstRelease) {
+        of_first_release(found, &genesis, applications)?
+    } else {
+        let order = members::read(keys, &genesis)?.filter(|_| found.checkpoint.is_some());
+        let (found, verifier) = (Found { order, ..found }, Arc::new(Verifier::new(SIGNATURES_REMEMBERED)));
+        let replica = Replica::resume(genesis.clone(), me, identity.secrets(), incarnation, verifier, found)?;
+        let answered: Option<Slot> = files::read_json(&dir.join(ACCEPTED_FILE), NOTE_BYTES_MAX)?;
+        let mut running = program::running(keys)?;
+        let accepts_changes = answered.is_some() || (running.right == Right::All && successor.is_none());
+        if answered.is_some() || successor.is_some() {
+            running.right = Right::All;
+        }
+        let offline = Offline { last, void_from: last.next(), accepts_changes };
+        execute(&replica.running(running), offline, answered, (&genesis, &configuration), applications, dir)?
+    };
+    let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
+    let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
+    Ok(keep(&store, &certificate, Arc::new(snapshot))?)
+}
+
+/// The first state that covers the last slot. An endless command is noted in `dir`, and left out.
+fn execute(
+    replica: &Replica,
+    mut offline: Offline,
+    answered: Option<Slot>,
+    service: (&Arc<Genesis>, &Configuration),
+    applications: &Applications,
+    dir: &Path,
+) -> Result<(Slot, Snapshot), Failure> {
+    loop {
+        match Run::start(replica.clone(), offline, service, applications)?.finish(answered)? {
+            Ending::State(slot, snapshot) => return Ok((slot, snapshot)),
             // That program executes the same draft.
             Ending::OtherProgram(builds) => {
                 return Err(replacement::exec(copy_of(&builds)?, std::env::args_os().skip(1)).into());
@@ -261,8 +298,23 @@ fn replay(dir: &Path, me: ReplicaId, keys: &Path, applications: &Applications) -
                 offline.void_from = endless.slot;
             }
         }
+    }
+}
+
+/// The state after all slots of a draft, by the rules of [`first_release`].
+fn of_first_release(
+    found: Found,
+    genesis: &Genesis,
+    applications: &Applications,
+) -> Result<(Slot, Snapshot), Failure> {
+    let start = match &found.checkpoint {
+        Some((_, state)) => state.read()?,
+        None => (SystemState::new(genesis), found.initial),
     };
-    let checkpoint = Checkpoint { slot, digest: snapshot.digest() };
-    let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
-    Ok(keep(&store, &certificate, Arc::new(snapshot))?)
+    let slots = found.records.iter().filter_map(|written| batch(&written.record));
+    let slots = Vec::from_iter(slots.map(|(slot, batch)| (slot, batch.clone())));
+    let mut driver = drive(applications, &genesis.application, host_config(genesis, &genesis.scheduling))?;
+    let state =
+        first_release::execute(start, &slots, genesis, &mut driver).inspect_err(|_| driver.abandon())?;
+    Ok((slots.last().map_or(Slot(0), |(slot, _)| *slot), state))
 }

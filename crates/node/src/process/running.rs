@@ -22,8 +22,7 @@ pub fn begin(dir: &Path) -> Result<Option<File>, FileError> {
     locks::lock(&dir.join(LOCK_FILE))
 }
 
-/// Whether a replica runs in `dir`. `None` if no lock file exists. Programs built with an earlier release
-/// lock only their store, so those that keep their state in memory lock nothing.
+/// Whether a replica runs in `dir`. `None` if no lock file exists. The lock of its store counts too.
 #[must_use]
 pub fn runs(dir: &Path) -> Option<bool> {
     let held = [locks::is_locked(&dir.join(LOCK_FILE)), store::is_in_use(dir)];

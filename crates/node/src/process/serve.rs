@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::genesis::BadGenesis;
-use smr_replica::{CannotResume, Genesis, Incarnations, Member, Version};
+use smr_replica::programs::Right;
+use smr_replica::{CannotResume, FORMAT, Genesis, Incarnations, Member};
 use smr_transport::address::Advertised;
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
@@ -232,7 +233,7 @@ impl Provisioned {
             incarnations: None,
             pid: std::process::id(),
             metrics,
-            begins: Version::LATEST,
+            begins: FORMAT,
         };
         file.write(dir)?;
         Ok(Provisioned { dir: dir.to_owned(), identity, listener, core, file })
@@ -299,7 +300,11 @@ impl Provisioned {
                 info!(member, tpm = %boot.key, boot = boot.counter, "certified core");
             }
         }
-        let (me, fresh) = (ReplicaId::at(place), self.core.key());
+        let (me, fresh, running) = (ReplicaId::at(place), self.core.key(), program::running(&self.dir)?);
+        // Only a program that has replaced an earlier release without its help has this right at first.
+        if running.right == Right::All {
+            store::use_converted(&self.dir)?;
+        }
         let disk =
             genesis.durable.then(|| recovery::open(&self.dir, &genesis, me, fresh, returns)).transpose()?;
         let store = disk.as_ref().map_or(fresh, |opened| opened.incarnation);
@@ -329,7 +334,7 @@ impl Provisioned {
         let limits = Limits::for_config(&genesis.config, u32::try_from(replicas).expect("a group is small"));
         Ok(Parts {
             administrator: administrator::read(&self.dir)?,
-            running: program::running(&self.dir)?,
+            running,
             local,
             disk: disk.map(Disk),
             initial,
@@ -457,9 +462,9 @@ mod tests {
     use crate::fuzzers::runtime;
 
     #[tokio::test]
-    async fn a_program_of_an_earlier_release_begins_at_the_first_version() {
+    async fn a_program_that_names_no_format_has_the_first_one() {
         let file = runtime().0.own.file.lock().unwrap().clone();
         let earlier = serde_json::json!({ "replica": file.replica, "pid": 1 });
-        assert_eq!(serde_json::from_value::<PublicFile>(earlier).unwrap().begins, Version::V0_1_0);
+        assert_eq!(serde_json::from_value::<PublicFile>(earlier).unwrap().begins, 1);
     }
 }

@@ -62,15 +62,15 @@ impl Survivor {
         self.checkpoints.iter().map(|found| Slot(found.slot))
     }
 
-    /// The state after `slot` with its certificate, whose votes the caller has to check.
+    /// The state after `slot` in its stored format, with its certificate, whose votes the caller checks.
     ///
     /// # Errors
     /// Why there is no such state, in words.
-    pub fn state(&self, slot: Slot, genesis: &Genesis) -> Result<(CheckpointCertificate, Snapshot), String> {
+    pub fn state(&self, slot: Slot) -> Result<(CheckpointCertificate, Snapshot), String> {
         let found = self.checkpoints.iter().find(|found| found.slot == slot.0);
         let found = found.ok_or_else(|| format!("there is no checkpoint after slot {slot}"))?;
         let chunks = found.read(&self.files).map_err(|damage| damage.to_string())?;
         let chunks = chunks.into_iter().map(Chunk::new).collect();
-        Snapshot::of_kept(&found.header, chunks, genesis).map_err(|error| error.to_string())
+        Snapshot::of_kept(&found.header, chunks).map_err(|error| error.to_string())
     }
 }

@@ -10,7 +10,7 @@ use super::threads::Threads;
 
 #[derive(Clone, Default)]
 pub struct Applications {
-    known: Vec<(String, Start, Commands)>,
+    known: Vec<(String, Start, Origin)>,
     /// Threads that execute commands. `None`: as many as the replica has workers.
     pub(crate) threads: Option<Threads>,
     load: Option<Load>,
@@ -20,13 +20,10 @@ type Load = Arc<dyn Fn(&Path) -> Result<Applications, String> + Send + Sync>;
 
 type Start = Arc<dyn Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync>;
 
-/// Whether replicas have to watch the commands of an application.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Commands {
-    #[default]
-    MayBeEndless,
-    /// Those of the built-in applications. Their time may grow with the state, as that of a deletion does.
-    Finite,
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Origin {
+    Builtin,
+    Program,
 }
 
 impl Applications {
@@ -36,7 +33,7 @@ impl Applications {
         let entry = |builtin: &builtin::Builtin| {
             let builtin = *builtin;
             let start: Start = Arc::new(move |config, sink| builtin.start(config, sink));
-            (builtin.name.to_owned(), start, Commands::Finite)
+            (builtin.name.to_owned(), start, Origin::Builtin)
         };
         Applications { known: builtin::registry().iter().map(entry).collect(), threads: None, load: None }
     }
@@ -54,7 +51,7 @@ impl Applications {
         F: Fn(HostConfig, EventSink) -> Result<Box<dyn AnyHost>, BadHostConfig> + Send + Sync + 'static,
     {
         Applications {
-            known: vec![(name.to_owned(), Arc::new(start), Commands::MayBeEndless)],
+            known: vec![(name.to_owned(), Arc::new(start), Origin::Program)],
             threads: None,
             load: None,
         }
@@ -68,7 +65,6 @@ impl Applications {
     }
 
     /// With a way to start the application in the file of another release, beside these.
-    #[doc(hidden)]
     #[must_use]
     pub fn loading(
         self,
@@ -93,14 +89,8 @@ impl Applications {
     }
 
     pub(crate) fn is_builtin(&self, name: &str) -> bool {
-        self.commands(name) == Commands::Finite
-    }
-
-    pub(crate) fn commands(&self, name: &str) -> Commands {
-        self.known
-            .iter()
-            .find(|(known, ..)| known == name)
-            .map_or(Commands::MayBeEndless, |(.., commands)| *commands)
+        let found = self.known.iter().find(|(known, ..)| known == name);
+        found.is_some_and(|(.., origin)| *origin == Origin::Builtin)
     }
 
     /// Starts a host for a new instance; `None` if the application is unknown.

@@ -135,10 +135,9 @@ impl Listener {
             Role::Peer | Role::Operator => Room::Members,
         };
         let Some(pass) = pass.go_to(room) else { return Ok(None) };
-        let version = self.runtime.published.borrow().version;
         tokio::select! {
             biased;
-            accepted = self.acceptor.accept(arrived, version, limits.handshake) => Ok(Some((accepted?, pass))),
+            accepted = self.acceptor.accept(arrived, limits.handshake) => Ok(Some((accepted?, pass))),
             () = pass.gave_way() => Ok(None),
         }
     }

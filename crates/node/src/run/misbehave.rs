@@ -64,9 +64,9 @@ impl Liar {
     /// The event that the replica gets instead of `event`.
     pub(crate) fn bend(&mut self, event: Event) -> Event {
         match (self.how, event) {
-            (Misbehaviour::WrongOutcomes, Event::Executed { slot, outcomes, late, results, end }) => {
+            (Misbehaviour::WrongOutcomes, Event::Executed { slot, outcomes, late, results, words, end }) => {
                 let outcomes = outcomes.into_iter().map(|outcome| outcome.map(falsified)).collect();
-                Event::Executed { slot, outcomes, late, results, end }
+                Event::Executed { slot, outcomes, late, results, words, end }
             }
             (_, event) => event,
         }

@@ -6,7 +6,6 @@
 //!   timers, host, jobs -/                     \--- host, jobs, timers
 //! ```
 
-mod endless_commands;
 mod event_loop;
 mod execution;
 pub mod finished;
@@ -18,7 +17,7 @@ mod retired;
 mod standby;
 mod system_commands;
 mod timers;
-mod watchdog;
+pub(crate) mod watchdog;
 
 use std::io;
 use std::num::NonZeroUsize;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::PublicKey;
 use smr_replica::genesis::MEMBERS_MAX;
-use smr_replica::{Event, Incoming, KnownReplicas, Message, Version};
+use smr_replica::{Event, Incoming, KnownReplicas, Message};
 use smr_transport::frame::{add_frame, read_frame, read_frame_into};
 use smr_transport::tls::ChannelKey;
 use smr_wire::client::{Contact, WIRE_VERSION};
@@ -265,10 +265,7 @@ where
             // The peer never sends on this link, so any result means that the link has ended.
             _ = reader.read(&mut nothing) => None,
             () = &mut heartbeat => {
-                // A peer of an earlier release would count it as malformed.
-                if runtime.published.borrow().version >= Version::V0_4_0 {
-                    add_frame(&mut bytes, |_| {});
-                }
+                add_frame(&mut bytes, |_| {});
                 continue;
             }
         };

@@ -66,7 +66,7 @@ pub(crate) fn keep(
     snapshot: Arc<Snapshot>,
 ) -> Result<(), DiskError> {
     let mut states = store.checkpoint_writer(Files::clone(store.disk()));
-    let state = State { image: snapshot, is_urgent: Arc::default() };
+    let state = State::new(certificate, snapshot, Arc::default());
     states.keep(certificate.checkpoint.slot.0, &state.image.header(certificate), &state)?;
     Ok(())
 }

@@ -83,9 +83,8 @@ impl Keeper {
     }
 
     pub(crate) fn keep(&self, certificate: &CheckpointCertificate, image: Arc<Snapshot>) {
-        let header = image.header(certificate);
-        let (slot, is_urgent) = (certificate.checkpoint.slot.0, self.is_urgent.clone());
-        self.writer.keep(slot, header, Box::new(State { image, is_urgent }));
+        let state = State::new(certificate, image, self.is_urgent.clone());
+        self.writer.keep(certificate.checkpoint.slot.0, state.image.header(certificate), Box::new(state));
     }
 
     /// Performs [`smr_replica::Effect::Erase`] for the replica in `dir`.
@@ -108,7 +107,25 @@ impl Keeper {
 /// A snapshot in the format of the store. The digests of its chunks are their names.
 pub(super) struct State {
     pub(super) image: Arc<Snapshot>,
-    pub(super) is_urgent: Arc<AtomicBool>,
+    is_urgent: Arc<AtomicBool>,
+}
+
+impl State {
+    pub(super) fn new(
+        certificate: &CheckpointCertificate,
+        image: Arc<Snapshot>,
+        is_urgent: Arc<AtomicBool>,
+    ) -> State {
+        // A converted snapshot would replace its stored form, and no later start would accept it.
+        let checkpoint = &certificate.checkpoint;
+        assert_eq!(
+            image.digest(),
+            checkpoint.digest,
+            "the snapshot after slot {} is certified",
+            checkpoint.slot
+        );
+        State { image, is_urgent }
+    }
 }
 
 impl Chunks for State {

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_replica::Snapshot;
 use smr_replica::snapshot::NoState;
-use smr_replica::{Genesis, Snapshot};
 use smr_store::{StoreError, checkpoints};
 
 use super::STORE_DIR;
@@ -16,30 +16,23 @@ use super::recovery::DiskError;
 /// those.
 const ATTEMPTS: usize = 3;
 
-/// The newest state on the disk of the replica in `dir`. `None` if it has none yet.
+/// The newest state on the disk of the replica in `dir`, in its stored format. `None` if it has none yet.
 ///
 /// # Errors
-/// The store cannot be read, or this program does not know the form of the state.
-pub(crate) fn read_newest_state(
-    dir: &Path,
-    genesis: &Genesis,
-) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
+/// The store cannot be read, or this program does not know the form of its header.
+pub(crate) fn read_newest_state(dir: &Path) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
     let dir = dir.join(STORE_DIR);
     let files = Files::beside_its_user(&dir)?;
     let mut attempt = 1;
     loop {
-        match read(&files, &dir, genesis) {
+        match read(&files, &dir) {
             Err(DiskError::Store(_) | DiskError::Open(_)) if attempt < ATTEMPTS => attempt += 1,
             read => return read,
         }
     }
 }
 
-fn read(
-    files: &Files,
-    dir: &Path,
-    genesis: &Genesis,
-) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
+fn read(files: &Files, dir: &Path) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
     let mut damaged = None;
     let intact = checkpoints(files.clone())?.into_iter().find_map(|found| {
         let chunks = found.read(files).map_err(|damage| damaged = Some(damage)).ok()?;
@@ -48,7 +41,7 @@ fn read(
     let Some((header, chunks)) = intact else {
         return damaged.map_or(Ok(None), |damage| Err(StoreError::Damaged(damage).into()));
     };
-    match Snapshot::of_kept(&header, chunks.into_iter().map(Chunk::new).collect(), genesis) {
+    match Snapshot::of_kept(&header, chunks.into_iter().map(Chunk::new).collect()) {
         Ok(state) => Ok(Some(state)),
         Err(NoState::Foreign(error)) => Err(DiskError::Foreign { dir: dir.to_owned(), error }),
         Err(NoState::Changed) => Err(DiskError::States(dir.to_owned())),

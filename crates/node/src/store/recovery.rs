@@ -2,6 +2,10 @@
 //! file `life` names. If the store is lost or damaged, an empty one begins the next incarnation. Its file
 //! `life` stays empty until the replica is readmitted. The replica cannot resume from such a store, and it
 //! does not show how far the service was, because earlier votes are missing.
+//!
+//! A checkpoint of another format is converted in memory, and then differs from its certificate. It stays on
+//! disk as it is, until certified checkpoints of this format replace it. Those can build on it, because the
+//! name of a chunk is its digest.
 
 use std::path::{Path, PathBuf};
 
@@ -93,7 +97,7 @@ pub enum DiskError {
         "no checkpoint in {0} matches its certificate. Memory may have failed before they were written: have it tested"
     )]
     States(PathBuf),
-    /// Another version of this program has written the store.
+    /// This program can neither read nor convert the store.
     #[error("another version of this program wrote {dir}: {error}. Start the replica with that version")]
     Foreign { dir: PathBuf, error: String },
     #[error("cannot read random bytes from the operating system: {0}")]
@@ -235,9 +239,9 @@ fn config(genesis: &Genesis) -> Result<StoreConfig, DiskError> {
 
 type State = (CheckpointCertificate, Snapshot);
 
-/// The newest snapshot that matches its certificate. Memory may have failed before a snapshot was written.
-/// The store keeps an older snapshot, with the log from there on. Later checkpoints reuse nothing of a
-/// rejected one. `chunks` are those of the first checkpoint.
+/// The newest snapshot that matches its certificate, [`converted`]. Memory may have failed before a snapshot
+/// was written. The store keeps an older snapshot, with the log from there on. Later checkpoints reuse
+/// nothing of a rejected one. `chunks` are those of the first checkpoint.
 fn newest_state(
     store: &mut Store<Files>,
     found: &[FoundCheckpoint],
@@ -255,8 +259,9 @@ fn newest_state(
                 continue;
             }
         };
-        match Snapshot::of_kept(&checkpoint.header, chunks, genesis) {
-            Ok(state) => return Ok(Some(state)),
+        match Snapshot::of_kept(&checkpoint.header, chunks) {
+            // An older snapshot is no way around a failure: the log after it has the same format.
+            Ok((certificate, stored)) => return Ok(Some((certificate, converted(stored, genesis, dir)?))),
             Err(error) => {
                 warn!(slot = checkpoint.slot, %error, "a checkpoint on disk is not used");
                 store.reject(checkpoint.slot);
@@ -271,6 +276,12 @@ fn newest_state(
         }
     }
     if wrong.is_empty() { Ok(None) } else { Err(DiskError::States(dir.to_owned())) }
+}
+
+/// A `stored` snapshot from the directory `dir`, in the format of this program.
+pub(crate) fn converted(stored: Snapshot, genesis: &Genesis, dir: &Path) -> Result<Snapshot, DiskError> {
+    smr_migrate::snapshot(stored, genesis)
+        .map_err(|error| DiskError::Foreign { dir: dir.to_owned(), error: error.to_string() })
 }
 
 /// Reports damage to a checkpoint other than the newest one of the replica in `dir`.
@@ -289,7 +300,7 @@ mod tests {
     use smr_app::state::Section;
     use smr_consensus::ProtocolName;
     use smr_consensus::checkpoint::Checkpoint;
-    use smr_replica::{FirstConfiguration, Version};
+    use smr_replica::FirstConfiguration;
     use smr_wire::Slot;
 
     fn incarnation(seed: u8) -> PublicKey {
@@ -388,7 +399,7 @@ mod tests {
             faults: 0,
             ..FirstConfiguration::clone(&genesis())
         };
-        let genesis = Genesis::new(alone, Version::LATEST);
+        let genesis = Genesis::new(alone);
         for _ in 0..3 {
             let opened = open(dir.path(), &genesis, ReplicaId(0), incarnation(1), true);
             assert!(matches!(opened, Err(DiskError::Gone(_))));

@@ -2,8 +2,6 @@
 //!
 //! The first question of an archiver begins a lease, and each further one renews it. Without a lease, a
 //! replica keeps nothing. The oldest slots give way to new ones, so an archiver never holds up a service.
-//!
-//! **Internal to SMRCloud**: it may change with any release.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

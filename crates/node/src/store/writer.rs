@@ -69,9 +69,6 @@ pub enum Report {
 /// Receives the reports.
 pub type OnReport = Arc<dyn Fn(Report) + Send + Sync>;
 
-/// The name of [`OnReport`] in release 0.2.0.
-pub use self::OnReport as Tell;
-
 /// The chunks of a checkpoint, which may be shared with the replica.
 pub type SharedChunks = Box<dyn Chunks + Send>;
 

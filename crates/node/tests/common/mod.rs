@@ -13,7 +13,7 @@ use smr_client::connect::Client;
 use smr_consensus::ProtocolName;
 use smr_crypto::IdentityKey;
 use smr_node::{Applications, Node, NodeStatus, Parts, Provisioned};
-use smr_replica::{FirstConfiguration, Genesis, Version};
+use smr_replica::{FirstConfiguration, Genesis};
 use smr_transport::tls::ChannelKey;
 use smr_wire::Descriptor;
 use smr_wire::client::ProofKind;
@@ -85,7 +85,7 @@ impl Service {
             config: smr_replica::Config { ceremony_ms: 300, ..Default::default() },
         };
         shape(&mut first);
-        let genesis = Genesis::new(first, Version::LATEST);
+        let genesis = Genesis::new(first);
         let join = |one: Provisioned| {
             let mut parts = one.join(genesis.clone(), NonZeroUsize::MIN).unwrap();
             bend(&mut parts);

@@ -26,8 +26,8 @@ pub struct Found {
     pub token: AddToken,
 }
 
-/// The token whose secret has this digest. One that is limited to services is [`Reason::Forbidden`], since a
-/// server of release 0.3.0 would ignore the limit.
+/// The token whose secret has this digest. One that is limited to services is [`Reason::Forbidden`], since
+/// the server that asks in this way ignores the limit.
 #[derive(Serialize, Deserialize)]
 pub struct Authenticate(pub Sha256);
 

@@ -14,7 +14,7 @@ use crate::values::{Name, Sha256};
 
 const SERVICES_MAX: usize = 1000;
 
-/// A service may be stopped because a key has leaked. No log of an earlier release has these requests.
+/// A service may be stopped because a key has leaked.
 const REVOCATIONS: [&str; 2] = ["revoke-key", "revoke-user"];
 
 /// Ended operations that each customer keeps.

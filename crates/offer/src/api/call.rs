@@ -37,8 +37,8 @@ impl<B> Call<B> {
         self.subject.parse().map_err(|_| Reason::NotFound.because("the path has no valid name or id"))
     }
 
-    /// The request under its bare key, and under its literal one; see [`smr_gateway::SpelledKey`].
-    pub(super) fn spellings(&self) -> Result<Option<(Repeatable, Option<Repeatable>)>, Refusal> {
+    /// The request under its idempotency key, which may be in quotes.
+    pub(super) fn repeatable(&self) -> Result<Option<Repeatable>, Refusal> {
         let Some(key) = self.head.headers.get("idempotency-key").filter(|_| !self.head.method.is_safe())
         else {
             return Ok(None);
@@ -50,7 +50,7 @@ impl<B> Call<B> {
                 "an idempotency key has 1 to {KEY_BYTES_MAX} characters of ASCII, and no space"
             )));
         }
-        Ok(Some((self.under(bare), content.map(|_| self.under(key.as_bytes())))))
+        Ok(Some(self.under(bare)))
     }
 
     fn under(&self, key: &[u8]) -> Repeatable {
@@ -78,22 +78,11 @@ impl Call {
         Ok(self.server.ledger.call(command).await?)
     }
 
-    /// The request under its bare key, unless an earlier release has stored it under the literal one.
-    async fn repeatable(&self) -> Result<Option<Repeatable>, Error> {
-        let Some((bare, literal)) = self.spellings()? else { return Ok(None) };
-        let Some(literal) = literal else { return Ok(Some(bare)) };
-        match self.server.ledger.call(Recall(self.customer(), literal.clone())).await {
-            Ok(Some(_)) => Ok(Some(literal)),
-            Err(refusal) if refusal.reason != Reason::TooMany => Err(refusal.into()),
-            _ => Ok(Some(bare)),
-        }
-    }
-
     pub(super) async fn act<A: Action>(&self, action: A) -> Result<A::Reply, Error>
     where
         Any: From<Acting<A>>,
     {
-        self.ask(Acting { caller: self.caller(), repeatable: self.repeatable().await?, action }).await
+        self.ask(Acting { caller: self.caller(), repeatable: self.repeatable()?, action }).await
     }
 
     /// The service of the path, if the customer has it.
@@ -118,7 +107,7 @@ impl Call {
     where
         F: Future<Output = Result<(Work, Option<Plan>), Error>>,
     {
-        if let Some(repeatable) = self.repeatable().await?
+        if let Some(repeatable) = self.repeatable()?
             && let Some(reply) = self.ask(Recall(self.customer(), repeatable)).await?
             && let Ok(operation) = serde_json::from_value::<Operation>(reply)
         {

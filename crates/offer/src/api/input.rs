@@ -89,10 +89,10 @@ impl<T: DeserializeOwned + JsonSchema + Send> Input for Json<T> {
             false => malformed("body", error),
         })?;
         let bytes = bytes.to_bytes();
-        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        let mut value: Value = match text {
-            [] => json!({}),
-            text => serde_json::from_slice(text).map_err(|error| malformed("body", error))?,
+        let text = smr_text::decode(&bytes).map_err(|_| malformed("body", "it is not in UTF-8"))?;
+        let mut value: Value = match &*text {
+            "" => json!({}),
+            text => serde_json::from_str(text).map_err(|error| malformed("body", error))?,
         };
         // `serde` would take an array for the fields in their order.
         if !value.is_object() {

@@ -5,15 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use smr_http::{Connection, Handler, Http1, Protocols, Task, handshake};
 use smr_transport::dial::prepare_for;
 use smr_transport::pem::{self, Credentials};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::backend::Backend;
@@ -31,8 +26,11 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// A caller that takes no response for so long loses its connection.
 const STALL_MAX: Duration = Duration::from_secs(60);
 
-/// After a failed `accept`, which would fail again at once while no file can be opened.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const PROTOCOLS: Protocols = Protocols::Http1(Http1 {
+    head_bytes_max: HEAD_BYTES_MAX,
+    head_timeout: Some(HEAD_TIMEOUT),
+    keep_alive: true,
+});
 
 /// What protects tokens on their way.
 pub enum Security {
@@ -77,33 +75,18 @@ impl Listener {
     }
 
     pub(super) async fn serve<B: Backend>(self, router: Router<B>) {
-        let (router, slots) = (Arc::new(router), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
-        while let Ok(slot) = slots.clone().acquire_owned().await {
-            let Ok((stream, _)) = self.socket.accept().await else {
-                sleep(ACCEPT_PAUSE).await;
-                continue;
-            };
-            let (router, tls) = (router.clone(), self.tls.clone());
-            tokio::spawn(async move {
-                let _ = prepare_for(&stream, STALL_MAX);
-                match tls {
-                    None => converse(stream, &router).await,
-                    Some(tls) => {
-                        if let Ok(Ok(stream)) = timeout(HEAD_TIMEOUT, tls.accept(stream)).await {
-                            converse(stream, &router).await;
-                        }
-                    }
-                }
-                drop(slot);
-            });
-        }
+        let router = Arc::new(router);
+        let admit = |stream, _| Some(Box::pin(converse(stream, self.tls.clone(), router.clone())) as Task);
+        smr_http::Listener::new(self.socket, CONNECTIONS_MAX).run(admit).await;
     }
 }
 
-/// An error concerns only the caller, which sees it itself.
-async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, router: &Router<impl Backend>) {
-    let service = service_fn(|request| async { Ok::<_, !>(router.respond(request).await) });
-    let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
-    let _ = builder.serve_connection(TokioIo::new(stream), service).await;
+async fn converse(stream: TcpStream, tls: Option<TlsAcceptor>, router: Arc<Router<impl Backend>>) {
+    let _ = prepare_for(&stream, STALL_MAX);
+    let Some((stream, _)) = handshake(stream, tls, HEAD_TIMEOUT).await else { return };
+    let handler = Handler::new(move |request| {
+        let router = router.clone();
+        async move { router.respond(request).await }
+    });
+    Connection::new(stream, PROTOCOLS, handler).await;
 }

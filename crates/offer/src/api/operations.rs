@@ -29,7 +29,7 @@ pub(super) async fn remove(
     submit(&call, Work::Remove { abandons: abandon }).await
 }
 
-/// It is no parameter of [`remove`], because a server of release 0.3.0 would ignore that, and erase.
+/// It is no parameter of [`remove`], because a server that is not upgraded yet would ignore that, and erase.
 pub(super) async fn back_up_and_remove(
     call: Call,
     Query(TakeDown { abandon }): Query<TakeDown>,

@@ -22,7 +22,7 @@ pub(super) async fn set_prices(call: Call, Json(prices): Json<Prices>) -> Result
 impl Call {
     pub(super) async fn prices(&self) -> Result<Option<Prices>, Error> {
         match self.ask(GetPrices).await {
-            // A ledger of release 0.3.0 does not know the question.
+            // Until `fleet upgrade`, the ledger may not know the question.
             Err(error) if error.reason == Reason::Conflict => Ok(None),
             prices => prices,
         }

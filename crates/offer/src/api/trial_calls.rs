@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use smr_client::{Client, Config, Failure, IdempotencyKey, KEY_REUSED, Proven};
 use smr_commands::{Catalog, form};
-use smr_gateway::{Proof, SpelledKey};
-use smr_offer_state::commands::Repeatable;
+use smr_gateway::Proof;
 use smr_offer_state::{Reason, Refusal};
 use smr_plan::Clients;
 use smr_wire::client::{ProofKind, STATE_FULL};
@@ -32,9 +31,6 @@ pub(super) async fn get_clients(call: Call, (): ()) -> Result<Json<ClientList>, 
 
 pub(super) async fn get_commands<B: Backend>(call: Call<B>, (): ()) -> Result<Json<Declared>, Error> {
     let session = Session::open(&call, "list the commands of").await?;
-    if !session.knows_mark().await? {
-        return Ok(Json(Declared { catalog: None }));
-    }
     let reply = String::from_utf8(session.call(form::CATALOG.to_vec(), None).await?.outcome).ok();
     Ok(Json(Declared { catalog: reply.filter(|text| serde_json::from_str::<Catalog>(text).is_ok()) }))
 }
@@ -47,12 +43,9 @@ pub(super) async fn call<B: Backend>(
     let session = Session::open(&call, "call").await?;
     let command = match trial.arguments {
         None => trial.command.into_bytes(),
-        Some(object) if session.knows_mark().await? => form::named(&trial.command, &object),
-        Some(_) => return Err(Reason::Conflict.because("named arguments need `smrcloud up` first").into()),
+        Some(object) => form::named(&trial.command, &object),
     };
-    let key = |request: Repeatable| IdempotencyKey::of(request.key.as_bytes());
-    let once =
-        call.spellings()?.map(|(bare, literal)| SpelledKey { bare: key(bare), literal: literal.map(key) });
+    let once = call.repeatable()?.map(|request| IdempotencyKey::of(request.key.as_bytes()));
     let began = Instant::now();
     let answer = session.call(command, once).await?;
     let took_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -84,17 +77,11 @@ impl Session {
         Ok(Session { client, id, descriptor })
     }
 
-    /// An earlier service would give a marked command to its application.
-    async fn knows_mark(&self) -> Result<bool, Refusal> {
-        self.client.follows_0_3(CALL_TIMEOUT).await.map_err(|failure| refusal(&failure, self.id))
-    }
-
-    async fn call(&self, command: Vec<u8>, once: Option<SpelledKey>) -> Result<Proven, Refusal> {
+    async fn call(&self, command: Vec<u8>, once: Option<IdempotencyKey>) -> Result<Proven, Refusal> {
         let refused = |failure| refusal(&failure, self.id);
-        let Some(spelled) = once else {
+        let Some(key) = once else {
             return self.client.call_within(command, CALL_TIMEOUT).await.map_err(refused);
         };
-        let key = spelled.resolve(&self.client, None, CALL_TIMEOUT).await.map_err(refused)?;
         self.client.call_once_within(key, None, command, CALL_TIMEOUT).await.map_err(refused)
     }
 }

@@ -169,7 +169,8 @@ async fn create(
     on.follower.say(&format!("the state is that of {reached}"));
     warnings.into_iter().for_each(|text| on.follower.progress(Progress::Warning { text }));
     let (then, now) = (&backup.record().blueprint, &current.record.blueprint);
-    (blueprint.application, blueprint.rules) = (then.application.clone(), then.rules);
+    blueprint.application = then.application.clone();
+    blueprint.clear_removed_modes();
     (blueprint.clients, blueprint.web) = (now.clients.clone(), now.web.clone());
     backup.intend(purpose, Original::current(&current.record, smr_node::clock()));
     let blueprint = &backup.adapted(blueprint);

@@ -89,7 +89,7 @@ async fn take(server: &Server, folder: &Folder, mark: Option<Mark>) -> Result<()
     Ok(())
 }
 
-/// `None` while a replica of the ledger has release 0.3.0. Such a ledger is backed up by the clock alone.
+/// `None` while the ledger waits for its upgrade. Such a ledger is backed up by the clock alone.
 async fn mark(server: &Server) -> Result<Option<Mark>, Refusal> {
     if is_ledger_current(server).await? { server.ledger.call(GetMark).await.map(Some) } else { Ok(None) }
 }

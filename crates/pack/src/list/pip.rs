@@ -220,7 +220,7 @@ impl Reader<'_> {
 /// Joins continued lines, and drops comments. Each has the number of its first line.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let (mut lines, mut continued) = (Vec::new(), None);
-    for (number, line) in (1..).zip(text.lines().chain([""]).map(str::trim_end)) {
+    for (number, line) in (1..).zip(text.lines().chain([""]).map(smr_text::unmarked).map(str::trim_end)) {
         let (first, mut joined) = continued.take().unwrap_or((number, String::new()));
         let begins_word = |at: &usize| line[..*at].chars().next_back().is_none_or(char::is_whitespace);
         let line = &line[..line.match_indices('#').map(|(at, _)| at).find(begins_word).unwrap_or(line.len())];

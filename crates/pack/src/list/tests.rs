@@ -42,9 +42,11 @@ fn a_file_is_read_as_any_system_saves_it() {
     let units = || "\u{feff}a\r\nb\r".encode_utf16();
     let little = Vec::from_iter(units().flat_map(u16::to_le_bytes));
     let big = Vec::from_iter(units().flat_map(u16::to_be_bytes));
-    for bytes in [&little, &little[2..], &big, &big[2..], b"\xef\xbb\xbfa\r\nb\n"] {
-        assert_eq!(decoded(bytes), "a\nb\n");
+    for bytes in [&little[..], &big, b"\xef\xbb\xbfa\r\nb\n"] {
+        assert_eq!(decoded(bytes).unwrap(), "a\nb\n");
     }
+    assert!(decoded(b"a # caf\xe9").is_err());
+    assert_eq!(requirements("\u{feff}a\n\u{feff}b\n"), "a\nb\n");
 }
 
 #[test]

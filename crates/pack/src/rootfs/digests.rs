@@ -9,17 +9,8 @@ use serde_json::Value;
 use super::tree::Tree;
 use crate::spool::Part;
 
-/// What happens to an image that differs from its digests.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mismatch {
-    Refused,
-    /// Release 0.3.0 has run such images.
-    Warned,
-}
-
 pub(super) struct Verifier<'a> {
     pub(super) files: &'a Tree,
-    pub(super) mismatch: Mismatch,
     pub(super) warnings: Vec<String>,
 }
 
@@ -54,12 +45,13 @@ impl Blob {
 }
 
 impl<'a> Verifier<'a> {
-    pub(super) fn open(&mut self, Blob { path, digest, bytes }: &Blob) -> io::Result<&'a Part> {
+    pub(super) fn open(&self, Blob { path, digest, bytes }: &Blob) -> io::Result<&'a Part> {
         let part = self.files.file(path)?;
         if let Some(bytes) = bytes.filter(|bytes| *bytes != part.bytes) {
-            self.differs(&format!("{path} has {} bytes instead of {bytes}", part.bytes))?;
-        } else if let Some(digest) = digest {
-            self.verify(path, part, digest)?;
+            return Err(differs(&format!("{path} has {} bytes instead of {bytes}", part.bytes)));
+        }
+        if let Some(digest) = digest {
+            verify(path, part, digest)?;
         }
         Ok(part)
     }
@@ -67,38 +59,33 @@ impl<'a> Verifier<'a> {
     /// The digests of the layers after decompression, as far as the configuration has them.
     pub(super) fn diff_ids<'c>(&mut self, config: &'c Value, layers: usize) -> io::Result<&'c [Value]> {
         match config["rootfs"]["diff_ids"].as_array() {
-            Some(all) if all.len() == layers => return Ok(all),
-            Some(all) => self.differs(&format!("it has {layers} layers, but {} `diff_ids`", all.len()))?,
+            Some(all) if all.len() == layers => Ok(all),
+            Some(all) => Err(differs(&format!("it has {layers} layers, but {} `diff_ids`", all.len()))),
             None => {
                 self.warnings.push("The image has no `diff_ids`, so damage may stay unnoticed.".to_owned());
+                Ok(&[])
             }
         }
-        Ok(&[])
     }
+}
 
-    pub(super) fn verify(&mut self, name: &str, part: &Part, digest: &str) -> io::Result<()> {
-        let (mut hash, stated) = match digest.split_once(':') {
-            Some(("sha256", digits)) => (Context::new(&SHA256), digits),
-            Some(("sha512", digits)) => (Context::new(&SHA512), digits),
-            _ => return self.differs(&format!("the digest of {name} is neither sha256 nor sha512")),
-        };
-        let (mut reader, mut buffer) = (part.reader(u64::MAX), vec![0; 1 << 16]);
-        while let read @ 1.. = reader.read(&mut buffer)? {
-            hash.update(&buffer[..read]);
-        }
-        if hex::encode(hash.finish()) == stated {
-            return Ok(());
-        }
-        self.differs(&format!("{name} does not match its digest"))
+pub(super) fn verify(name: &str, part: &Part, digest: &str) -> io::Result<()> {
+    let (mut hash, stated) = match digest.split_once(':') {
+        Some(("sha256", digits)) => (Context::new(&SHA256), digits),
+        Some(("sha512", digits)) => (Context::new(&SHA512), digits),
+        _ => return Err(differs(&format!("the digest of {name} is neither sha256 nor sha512"))),
+    };
+    let (mut reader, mut buffer) = (part.reader(u64::MAX), vec![0; 1 << 16]);
+    while let read @ 1.. = reader.read(&mut buffer)? {
+        hash.update(&buffer[..read]);
     }
+    if hex::encode(hash.finish()) == stated {
+        return Ok(());
+    }
+    Err(differs(&format!("{name} does not match its digest")))
+}
 
-    fn differs(&mut self, how: &str) -> io::Result<()> {
-        let text =
-            format!("fails verification: {}; save or copy it again", smr_text::untrusted::one_line(how));
-        match self.mismatch {
-            Mismatch::Refused => return Err(io::Error::other(format!("it {text}"))),
-            Mismatch::Warned => self.warnings.push(format!("The image {text}.")),
-        }
-        Ok(())
-    }
+fn differs(how: &str) -> io::Error {
+    let how = smr_text::untrusted::one_line(how);
+    io::Error::other(format!("it fails verification: {how}; save or copy it again"))
 }

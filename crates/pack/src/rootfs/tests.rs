@@ -58,16 +58,15 @@ fn image(format: Format, change: fn(&mut Value)) -> Vec<u8> {
 }
 
 fn assert_fails(archive: &[u8], why: &str) {
-    let error = draft(archive, Mismatch::Refused).err().expect(why).to_string();
+    let error = draft(archive).err().expect(why).to_string();
     assert!(error.contains(why), "{error}");
-    assert!(draft(archive, Mismatch::Warned).unwrap().warnings[0].contains(why));
 }
 
 #[test]
 fn a_changed_bit_in_any_part_of_an_image_is_found() {
     for (format, parts) in [(Format::Oci, 4), (Format::Docker, 2), (Format::OldDocker, 2)] {
         let whole = image(format, |_| {});
-        assert!(draft(&whole[..], Mismatch::Refused).unwrap().warnings.is_empty());
+        assert!(draft(&whole[..]).unwrap().warnings.is_empty());
         for mark in &["in-layer", "in-config", "in-manifest", "in-index"][..parts] {
             let mut changed = whole.clone();
             changed[whole.windows(mark.len()).position(|bytes| bytes == mark.as_bytes()).unwrap()] ^= 1;

@@ -127,7 +127,7 @@ fn a_project_that_moves_with_its_environment_stays_the_same() {
     fs::remove_file(moved.path(".venv/bin/python")).unwrap();
     symlink(python, moved.path(".venv/bin/python")).unwrap();
     moved.write(&format!("{SITE}/a/__pycache__/a.pyc"), "compiled");
-    assert!(moved.draft(".venv/bin/python app.py", &[]).unwrap().is_in(&pack, &binary, Rules::default()));
+    assert!(moved.draft(".venv/bin/python app.py", &[]).unwrap().is_in(&pack, &binary, None));
 }
 
 #[test]

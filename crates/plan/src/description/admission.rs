@@ -1,9 +1,10 @@
-//! The keys of `[application]` that guard against the application itself: `fuzz`, `confine` and `confirm`.
+//! The keys of `[application]` that guard against the application itself: `fuzz` and `confine`.
 
 use serde::{Deserialize, Serialize};
 
 use super::reader::{Reader, Section};
 use super::{Application, Transport, one_of};
+use crate::RemovedMode;
 
 /// What a finding of the fuzzer means for a new program.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,13 +50,14 @@ pub(super) fn is_confined(reader: &mut Reader<'_>, application: Option<&Applicat
     false
 }
 
-pub(super) fn is_unconfirmed(reader: &mut Reader<'_>, application: Option<&Application>) -> bool {
-    let Some(found) = reader.flag(Section::Application, "confirm") else { return false };
-    if let Some(Application::Builtin(_)) = application {
-        let help = "leave it out: a built-in application is deterministic, and answers at once";
-        reader.problem(found.span, "`confirm` has no meaning beside `builtin`", help);
+/// Their keys are accepted with `true`, which holds for every program.
+pub(super) fn refuse_removed_modes(reader: &mut Reader<'_>) {
+    for mode in RemovedMode::ALL {
+        if let Some(found) = reader.flag(Section::Application, mode.key()).filter(|found| !found.value) {
+            let message = format!("`{} = false` is no longer supported", mode.key());
+            reader.problem(found.span, message, format!("{}, then remove this key", mode.step()));
+        }
     }
-    !found.value
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ pub const DEV_ISSUER: &str = "dev";
 
 /// Keys that only `smrcloud dev` reads.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Dev {
     /// The words of a command that runs before each release. Empty: there is none.
     pub build: Vec<String>,

@@ -11,13 +11,14 @@ use smr_text::words::{enumeration, nearest, quoted};
 use toml::de::{DeTable, DeValue};
 
 use super::Span;
+use crate::RemovedMode;
 
 /// The only fixed setting that a description may state.
 pub(super) const CLIENT_SESSIONS_MAX: &str = "client_sessions_max";
 
 static SETTINGS: LazyLock<Vec<&str>> = LazyLock::new(|| changeable().chain([CLIENT_SESSIONS_MAX]).collect());
 
-/// The keys of `[settings]` that may change. `confirm` is a key of `[application]`.
+/// The keys of `[settings]` that may change. `confirm` follows from the application.
 pub(super) fn changeable() -> impl Iterator<Item = &'static str> {
     CHANGEABLE.iter().copied().filter(|key| *key != CONFIRM)
 }
@@ -112,9 +113,6 @@ impl Section {
                 "image",
                 "confine",
                 "fuzz",
-                "deterministic",
-                "strict",
-                "confirm",
             ],
             Section::Wish => &[
                 "survives",
@@ -576,7 +574,8 @@ impl<'a> Reader<'a> {
         let table = self.table(section).expect("opened by the caller");
         for (name, value) in table {
             let key: &str = name.get_ref();
-            if section.keys().contains(&key) {
+            let is_of_removed_mode = RemovedMode::ALL.iter().any(|mode| mode.key() == key);
+            if section.keys().contains(&key) || section == Section::Application && is_of_removed_mode {
                 continue;
             }
             // `replicas` in another section asks for a number of replicas, which follows from `faults`.
@@ -682,7 +681,7 @@ fn example(section: Section, key: &str) -> &'static str {
         "env" => "env = { TZ = \"UTC\" }",
         "transport" => "transport = \"tcp\"",
         "image" => "image = \"clinic:1.4\"",
-        "confirm" => "confirm = false",
+        "confirm" => "confirm = true",
         "deterministic" => "deterministic = true",
         "strict" => "strict = true",
         "confine" => "confine = true",

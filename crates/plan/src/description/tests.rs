@@ -172,9 +172,7 @@ fn a_value_of_any_wrong_type_is_refused_wherever_a_description_takes_one() {
         for key in section.keys() {
             for wrong in ["true", "1.5", "[1]", "1979-05-27"] {
                 if wrong == "1.5" && ["load", "price", "cores"].contains(key)
-                    || wrong == "true"
-                        && ["confine", "confirm", "deterministic", "strict", "bearer_despite_byzantine"]
-                            .contains(key)
+                    || wrong == "true" && ["confine", "bearer_despite_byzantine"].contains(key)
                 {
                     continue;
                 }

@@ -195,7 +195,7 @@ fn check_rules(reader: &mut Reader<'_>, provider: &OpenId, at_issuer: Span) {
 
 fn keys(reader: &mut Reader<'_>) -> Option<String> {
     let Found { value, span } = optional(reader, "keys")?;
-    let text = value.trim().trim_start_matches('\u{feff}');
+    let text = smr_text::unmarked(value.trim());
     if let Err(why) = pinned(text) {
         let help = "paste the document at the provider's `jwks_uri` between ''' and '''";
         reader.problem(span, format!("`keys` cannot be used: {why}"), help);

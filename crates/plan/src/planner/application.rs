@@ -60,7 +60,6 @@ fn misfit(description: &Description, place: &Place) -> Option<(String, &'static 
         (Application::Builtin(_), _)
         | (Application::Program(_), None)
         | (Application::Command(_), Some(_)) => None,
-        // Programs of earlier releases cannot be started by a loader.
         (Application::Program(_), Some(_)) => Some((
             "needs no interpreter for a `program`".to_owned(),
             "leave out `image` of the place: it belongs to `command` and `commands`",

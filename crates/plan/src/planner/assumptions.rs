@@ -91,7 +91,7 @@ pub(super) fn of(model: &Model<'_>, chosen: &Forecast, cores: f64) -> (Vec<Strin
     if answering(model.description) == Answering::Confirmed {
         let text = "A confirmation takes an exchange of results, and as long as one more write. Under full load \
                     it shares a slot with commands, and its cost is not counted.";
-        assume("the cost of confirm", text.to_owned());
+        assume("the cost of confirmation", text.to_owned());
     }
     let follows = lacking(&|site| places[site].container_cores().is_some_and(Cores::is_range));
     if !follows.is_empty() {

@@ -1,27 +1,23 @@
-//! Whether the log confirms a program's results before they are answered, and what each choice costs.
+//! Whether the log confirms a program's results before they are answered.
 
-use smr_consensus::profile::Profile;
 use smr_predict::latency::Answering;
-use smr_replica::settings::CONFIRM;
 
-use super::forecast::Model;
-use super::sites::Sites;
-use super::text::milliseconds;
-use super::{Facts, choice};
-use crate::blueprint::{Blueprint, Choice};
+use crate::blueprint::Blueprint;
 use crate::description::{Application, Description, FaultModel};
 
-impl Blueprint {
-    /// Whether the service should have the agreed setting `confirm`.
+impl Application {
+    /// A built-in application is deterministic and finishes, so it answers at once. Every other one confirms.
     #[must_use]
     pub fn confirms(&self) -> bool {
-        confirms(&self.application, self.is_unconfirmed)
+        !matches!(self, Application::Builtin(_))
     }
+}
 
-    /// `None` for a built-in application, and in a blueprint of release 0.3.0 or earlier.
+impl Blueprint {
+    /// The agreed setting `confirm` of the service.
     #[must_use]
-    pub fn confirm_choice(&self) -> Option<&Choice> {
-        self.choices.iter().find(|choice| choice.what == CONFIRM)
+    pub fn confirms(&self) -> bool {
+        self.application.confirms()
     }
 
     /// The warning for a program with its own `snapshot`.
@@ -36,51 +32,16 @@ impl Blueprint {
 }
 
 pub(super) fn answering(description: &Description) -> Answering {
-    match confirms(&description.application, description.is_unconfirmed) {
+    match description.application.confirms() {
         true => Answering::Confirmed,
         false => Answering::AtOnce,
     }
 }
 
-pub(super) fn reason(
-    blueprint: &Blueprint,
-    protocol: &Profile,
-    description: &Description,
-    facts: &Facts,
-) -> Option<Choice> {
-    if let Application::Builtin(_) = blueprint.application {
-        return None;
-    }
-    let [with, without] = [false, true].map(|is_unconfirmed| {
-        let mut lone = Description { is_unconfirmed, ..description.clone() };
-        lone.wishes.load_per_s = None;
-        let sites = Sites::new(&lone.places, &lone.wishes.clients_in);
-        let spread = sites.spread_of(blueprint);
-        let model = Model::new(&lone, facts, sites, blueprint.scheduler.has_rounds());
-        let (group, pace) = model.timing(&model.shape(*protocol, blueprint.faults), &spread);
-        milliseconds(model.slowest_ms(&group, &pace, &spread).expected)
-    });
-    let because = match blueprint.confirms() {
-        true => format!(
-            "a lone write takes {with}, or {without} with confirm = false (assumed); a command that differs \
-             between replicas or never ends has no effect"
-        ),
-        false => format!(
-            "a lone write takes {without}, or {with} with confirm = true (assumed); a command that differs \
-             between replicas or never ends can stop the service"
-        ),
-    };
-    Some(choice(CONFIRM, blueprint.confirms().to_string(), because))
-}
-
-fn confirms(application: &Application, is_unconfirmed: bool) -> bool {
-    !is_unconfirmed && !matches!(application, Application::Builtin(_))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{plan, predict};
+    use crate::{Facts, plan, predict};
 
     /// The blueprint and its promised latency.
     fn planned(lines: &str) -> Result<(Blueprint, f64), String> {
@@ -94,24 +55,18 @@ mod tests {
     }
 
     #[test]
-    fn each_program_confirms_unless_it_declines_and_its_plan_shows_both_latencies() {
+    fn each_program_but_a_builtin_one_confirms_and_is_predicted_to_take_longer() {
+        let (builtin, quick_ms) = planned("builtin = 'kv'").unwrap();
+        assert!(!builtin.confirms());
         for program in ["program = 'a'", "command = ['a']", "image = 'a'"] {
-            let (with, slow_ms) = planned(program).unwrap();
-            let (without, quick_ms) = planned(&format!("{program}\nconfirm = false")).unwrap();
-            assert!(with.confirms() && !without.confirms() && quick_ms < slow_ms);
-            for (blueprint, own, other) in [(with, slow_ms, quick_ms), (without, quick_ms, slow_ms)] {
-                let costs = format!("takes {}, or {} with", milliseconds(own), milliseconds(other));
-                assert!(blueprint.confirm_choice().unwrap().because.contains(&costs), "{costs}");
-            }
+            let (blueprint, slow_ms) = planned(program).unwrap();
+            assert!(blueprint.confirms() && quick_ms < slow_ms, "{program}");
         }
     }
 
     #[test]
-    fn neither_a_builtin_application_nor_the_settings_have_the_key() {
-        let (builtin, _) = planned("builtin = 'kv'").unwrap();
-        assert!(!builtin.confirms() && builtin.confirm_choice().is_none());
-        assert!(planned("builtin = 'kv'\nconfirm = true").unwrap_err().contains("no meaning beside"));
-        let misplaced = planned("program = 'a'\n[settings]\nconfirm = 0").unwrap_err();
-        assert!(misplaced.contains("`confirm` stands below [application]"), "{misplaced}");
+    fn the_settings_cannot_switch_confirmation_off() {
+        let error = planned("program = 'a'\n[settings]\nconfirm = 0").unwrap_err();
+        assert!(error.contains("[settings] has no `confirm`"), "{error}");
     }
 }

@@ -172,8 +172,8 @@ mod tests {
         assert_eq!(after(&mat, &auto), "mat");
         assert_eq!(after(&auto, &planned(PROGRAM, "sat")), "sat");
         assert_eq!(after(&planned(PROGRAM, "auto"), &mat), "mat", "the section was removed");
-        let earlier_release = Blueprint { is_scheduler_planned: false, ..mat };
-        assert_eq!(after(&earlier_release, &auto), "mat");
+        let stated = Blueprint { is_scheduler_planned: false, ..mat };
+        assert_eq!(after(&stated, &auto), "mat");
     }
 
     #[test]

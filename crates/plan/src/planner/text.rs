@@ -7,7 +7,7 @@ use smr_text::words::{WIDTH, counted, enumeration, percent, wrap};
 
 use super::forecast::round_ppb;
 use super::prediction::{Cause, Outage, Prediction, RunnerUp};
-use crate::blueprint::{Blueprint, Choice, first_part, hang};
+use crate::blueprint::{Blueprint, first_part, hang};
 use crate::cost::{ProgramCost, Source};
 use crate::wishes::{BILLION, Hazard};
 
@@ -25,8 +25,6 @@ impl Prediction {
     pub fn summary(&self, blueprint: &Blueprint) -> String {
         let mut rows = vec![("choice", self.choice(blueprint))];
         rows.extend(self.figures());
-        let costs = |choice: &Choice| format!("{}; {}", choice.value, first_part(&choice.because));
-        rows.extend(blueprint.confirm_choice().map(|choice| ("confirm", costs(choice))));
         let repeated = blueprint.choices.iter().filter(|choice| REPEATED.contains(&choice.what.as_str()));
         let repeated: Vec<String> =
             repeated.map(|choice| format!("{}: {}", choice.what, choice.value)).collect();

@@ -308,15 +308,20 @@ impl Checkpoints {
         let begun = begun.and_then(|slot| self.images.get_key_value(&slot));
         begun.into_iter().chain(self.images.iter().rev()).find_map(|(slot, kept)| {
             let certificate = kept.certificate.as_ref().filter(|_| *slot > above)?;
-            // If this replica's state is corrupted, its snapshot differs from the certified digest and must
-            // not be offered.
-            (kept.image.digest() == certificate.checkpoint.digest)
-                .then(|| (certificate.clone(), kept.image.clone()))
+            // If this replica's state is corrupted or converted, its snapshot differs from the certified
+            // digest and must not be offered.
+            Some((certificate.clone(), self.certified_image(*slot)?.clone()))
         })
     }
 
     pub fn image(&self, slot: Slot) -> Option<&Arc<Snapshot>> {
         self.images.get(&slot).map(|kept| &kept.image)
+    }
+
+    /// The snapshot after `slot`, if its certificate covers it. No other one is served to a peer.
+    pub fn certified_image(&self, slot: Slot) -> Option<&Arc<Snapshot>> {
+        let Kept { image, certificate } = self.images.get(&slot)?;
+        (certificate.as_ref()?.checkpoint.digest == image.digest()).then_some(image)
     }
 
     /// The last vote of this replica, to be repeated, if its checkpoint is not stable.

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
-use smr_consensus::checkpoint::CheckpointCertificate;
+use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::{Digest, merkle};
 use smr_wire::{ReplicaId, Slot};
 
@@ -49,6 +49,8 @@ pub struct Transfer {
     failed: BTreeSet<ReplicaId>,
     /// Whether no offer has come since peers were last asked.
     is_unanswered: bool,
+    /// The last state that was fetched, and had another format. So have all earlier ones.
+    refused: Option<Checkpoint>,
     at_hand: AtHand,
 }
 
@@ -204,6 +206,7 @@ impl Transfer {
         if !self.is_wanted()
             || self.faulty.contains(&from)
             || slot <= above
+            || self.refused.is_some_and(|refused| slot < refused.slot || certificate.checkpoint == refused)
             || !(1..=SECTIONS_MAX).contains(&count)
         {
             return false;
@@ -456,6 +459,13 @@ impl Transfer {
         self.sources.clear();
         let whole = |part| if let Part::Whole(section) = part { Some(section) } else { None };
         Some((certificate, Snapshot::of_sections(sections.into_iter().filter_map(whole).collect())))
+    }
+
+    /// Continues after a complete state of another format. It is not fetched again, nor is an earlier one.
+    pub fn refuse(&mut self, checkpoint: Checkpoint) {
+        let wanted = self.wanted;
+        self.finish();
+        (self.wanted, self.refused) = (wanted, Some(checkpoint));
     }
 
     /// Ends the transfer of a state that is not installed. The next one fetches only what differs from it.

@@ -1,25 +1,23 @@
-//! The genesis of a service that begins at a later version than that of release 0.1.0.
+//! The genesis that new services write.
 //!
 //! ```text
-//!   0xfe 0xff 0xff 0xff | version | digest of the initial state, if any | the first configuration, in form 1
+//!   0xfe 0xff 0xff 0xff | format | digest of the initial state, if any | the first configuration, in form 1
 //! ```
 //!
-//! From release 0.4.0 on, the setting `confirm` follows if it is set.
-//!
-//! Releases 0.1.0 and 0.2.0 take the mark for the length of a name, and refuse it.
+//! The setting `confirm` follows if it is set. The format only keeps out programs that are too old.
 
 use borsh::BorshDeserialize;
 use smr_crypto::Digest;
 
 use super::{FirstConfiguration, UnreadableGenesis};
-use crate::parameters::version::Version;
+use crate::parameters::FORMAT;
 
 const MARK: [u8; 4] = [0xfe, 0xff, 0xff, 0xff];
 
-type Fields = (Version, Option<Digest>, FirstConfiguration);
+type Fields = (Option<Digest>, FirstConfiguration);
 
-pub(super) fn write(first: &FirstConfiguration, version: Version, initial: Option<Digest>) -> Vec<u8> {
-    let mut bytes = smr_wire::encode(&(MARK, version, initial, first));
+pub(super) fn write(first: &FirstConfiguration, initial: Option<Digest>) -> Vec<u8> {
+    let mut bytes = smr_wire::encode(&(MARK, FORMAT, initial, first));
     if first.config.confirm > 0 {
         smr_wire::encode_onto(&mut bytes, &first.config.confirm);
     }
@@ -28,15 +26,16 @@ pub(super) fn write(first: &FirstConfiguration, version: Version, initial: Optio
 
 /// `None` if the bytes have another form.
 pub(super) fn read(bytes: &[u8]) -> Result<Option<Fields>, UnreadableGenesis> {
-    let Some(rest) = bytes.strip_prefix(&MARK) else { return Ok(None) };
-    // The version stands first, so that it is found whatever else a later one has changed.
-    if let Ok(version) = Version::deserialize(&mut &rest[..]) {
-        version.followed()?;
-    }
-    if let Ok(((version, initial, mut first), confirm)) = smr_wire::decode::<(Fields, u32)>(rest, rest.len())
+    let Some(mut rest) = bytes.strip_prefix(&MARK) else { return Ok(None) };
+    // The format stands first, so that it is found whatever else a later one has changed.
+    if let Ok(format) = u16::deserialize(&mut rest)
+        && format > FORMAT
     {
+        return Err(UnreadableGenesis::Later(format));
+    }
+    if let Ok(((initial, mut first), confirm)) = smr_wire::decode::<(Fields, u32)>(rest, rest.len()) {
         first.config.confirm = confirm;
-        return Ok(Some((version, initial, first)));
+        return Ok(Some((initial, first)));
     }
     Ok(Some(smr_wire::decode(rest, rest.len())?))
 }
@@ -46,41 +45,32 @@ mod tests {
     use smr_consensus::ProtocolName;
 
     use super::*;
-    use crate::Genesis;
     use crate::common::genesis;
-    use crate::genesis::form_2;
-    use crate::parameters::version::Outdated;
+    use crate::{Config, Genesis};
 
-    fn first() -> FirstConfiguration {
-        FirstConfiguration::clone(&genesis(ProtocolName::Pbft, 1))
+    fn first(confirm: u32) -> FirstConfiguration {
+        let config = Config { confirm, ..Config::default() };
+        FirstConfiguration { config, ..FirstConfiguration::clone(&genesis(ProtocolName::Pbft, 1)) }
     }
 
     #[test]
-    fn the_first_version_is_part_of_the_identity_of_the_service() {
+    fn the_initial_state_and_confirmation_are_part_of_the_identity_of_the_service() {
         let mut services = std::collections::BTreeSet::new();
-        for version in [Version::V0_1_0, Version::V0_2_0, Version::V0_3_0] {
-            for written in
-                [Genesis::new(first(), version), Genesis::with_state(first(), version, Digest([7; 32]))]
-            {
-                let read = Genesis::read(written.bytes().to_vec()).expect("just written");
-                assert_eq!((&read, read.version()), (&written, version));
-                assert!(services.insert(read.service()), "{version}");
+        for confirm in [0, 1] {
+            let with_state = |seed| Genesis::with_state(first(confirm), Digest([seed; 32]));
+            for written in [Genesis::new(first(confirm)), with_state(1), with_state(2)] {
+                assert_eq!(Genesis::read(written.bytes().to_vec()).as_ref(), Ok(&written));
+                assert!(services.insert(written.service()));
             }
         }
     }
 
     #[test]
-    fn the_readers_of_earlier_releases_refuse_it() {
-        let bytes = write(&first(), Version::V0_3_0, None);
-        assert_eq!(form_2::read(&bytes), Ok(None));
-        assert!(smr_wire::decode::<FirstConfiguration>(&bytes, bytes.len()).is_err());
-    }
-
-    #[test]
-    fn a_version_that_this_program_does_not_follow_is_refused_before_the_rest_is_read() {
-        for version in [Version(5), Version(Version::LATEST.0 + 1)] {
-            let bytes = smr_wire::encode(&(MARK, version));
-            assert_eq!(Genesis::read(bytes), Err(UnreadableGenesis::Outdated(Outdated(version))));
-        }
+    fn a_lower_format_is_ignored_and_a_higher_one_is_refused_before_the_rest_is_read() {
+        let lower = smr_wire::encode(&(MARK, FORMAT - 1, None::<Digest>, first(0)));
+        let read = Genesis::read(lower.clone()).expect("a genesis");
+        assert_eq!((&*read, read.bytes()), (&first(0), &lower[..]));
+        let higher = smr_wire::encode(&(MARK, FORMAT + 1));
+        assert_eq!(Genesis::read(higher), Err(UnreadableGenesis::Later(FORMAT + 1)));
     }
 }

@@ -6,10 +6,7 @@ use std::sync::Arc;
 use smr_app::host::snapshot_reads::{ReadOutcome, ReadPoint};
 use smr_app::host::tentative::SlotEnd;
 use smr_app::state::{Chunk, Taken};
-use smr_app::{
-    AnyHost, CommandOutcome, CommandResult, Computing, HostCommand, LateOutcome, SlotRules, SlotWork,
-    Strategy, WhichCommand,
-};
+use smr_app::{AnyHost, CommandOutcome, HostCommand, LateOutcome, SlotWork, Strategy};
 use smr_consensus::absences::Absence;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::{EngineObservation, EngineTimer};
@@ -37,12 +34,10 @@ use crate::membership::zone::ZoneReadmission;
 use crate::orders::Order;
 use crate::parameters::scheduling::Scheduling;
 use crate::parameters::settings::Settings;
-use crate::parameters::version::Version;
 use crate::replies::Statement;
 use crate::replies::waiting::ConnectionId;
 use crate::state::confirmation::Observed;
 use crate::state::sessions::Key;
-use crate::state::settling::CommandRun;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
 use crate::state::web::ProviderKey;
@@ -140,6 +135,8 @@ pub enum Event {
         late: Vec<LateOutcome>,
         /// Hashes of what the commands did; see [`smr_app::HostEvent::Executed`].
         results: Vec<u64>,
+        /// The first word of each of these commands, in a replay.
+        words: Vec<String>,
         /// Of a tentative slot; see [`Event::with_end`].
         end: Option<SlotEnd>,
     },
@@ -147,16 +144,6 @@ pub enum Event {
     Stuck {
         slot: Slot,
         observed: Observed,
-    },
-    /// A command has computed for [`crate::config::COMMAND_MS`] since its last operation on a lock.
-    Slow(Computing),
-    /// A command has computed for [`crate::config::ENDLESS_MS`]. Repeated until it ends.
-    Endless(Computing),
-    /// Result of [`Effect::Result`].
-    Result {
-        slot: Slot,
-        which: WhichCommand,
-        result: CommandResult,
     },
     /// Result of [`Effect::Measure`]; see [`smr_app::AnyHost::growth`].
     Growth(Option<i64>),
@@ -304,7 +291,7 @@ pub enum Effect {
         issuer: String,
         private_hosts: Option<Vec<String>>,
     },
-    Execute(SlotWork, SlotRules),
+    Execute(SlotWork),
     /// Take the application's state after this slot. All slots up to it must have ended, and no later one may
     /// have begun.
     Checkpoint {
@@ -340,11 +327,6 @@ pub enum Effect {
     ReadSnapshot {
         point: ReadPoint,
         commands: Vec<(Key, HostCommand)>,
-    },
-    /// Ask the host what a command did in the block of this slot. There is no answer if it does not know.
-    Result {
-        slot: Slot,
-        which: WhichCommand,
     },
     /// Ask the host how much the state has grown since its last snapshot.
     Measure,
@@ -526,14 +508,10 @@ pub enum Observation {
     Healed(Slot),
     Halted(Halt),
     Configuration(ConfigurationNumber),
-    /// The service behaves by this version from here on.
-    Upgraded(Version),
     /// The log names another program. It executes from this slot on.
     Released(Slot),
     NotRestarted(NotRestarted),
-    /// The replicas had different results of this command.
-    Settled(CommandRun),
-    /// The slots above this one are executed again, without a command that does not end.
+    /// The slots above this one are executed again, without those that were aborted.
     ExecutesAgain(Slot),
     /// This slot has aborted those that were not confirmed.
     Aborted(Slot),

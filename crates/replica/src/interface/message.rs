@@ -32,12 +32,6 @@ pub enum Message {
 /// Messages besides those of the ordering. The channel proves the sender.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub enum PeerMessage {
-    /// The sender's share of the service's signature on a statement.
-    Share {
-        statement: Statement,
-        /// An invalid share shows when the shares are combined.
-        share: SignatureShare,
-    },
     /// Asks for the receiver's share on a statement.
     ShareQuery {
         statement: Statement,
@@ -99,33 +93,28 @@ pub enum PeerMessage {
         #[borsh(deserialize_with = "few")]
         chunks: Vec<(u32, Chunk)>,
     },
-    /// A share of a replica that knows [`crate::Version::V0_2_0`]. Replicas may have different
-    /// replies for a while, so it names the digest.
+    /// The sender's share of the service's signature on a statement, with the digest that it covers. An
+    /// invalid share shows when the shares are combined.
     ShareOn {
         statement: Statement,
         digest: Digest,
         share: SignatureShare,
     },
-    /// Hashes of what the commands of each slot did, from `first` on; see [`crate::settling`].
+    /// Hashes of what the commands of each slot did, from `first` on. Only for slots that need no
+    /// confirmation.
     Results {
         first: Slot,
-        hashes: Vec<u64>,
-    },
-    /// The hash of what each command of a slot did.
-    CommandResults {
-        slot: Slot,
         hashes: Vec<u64>,
     },
     /// The order with which the members of the sender's configuration began. Sent to a replica in an earlier
     /// configuration, which may not know them.
     Reconfigured(Box<Reconfiguration>),
-    /// The sender agrees on the digest of a statement, but joined after the shares for it were dealt. Known
-    /// since [`crate::Version::V0_2_0`].
+    /// The sender agrees on the digest of a statement, but joined after the shares for it were dealt.
     Agrees {
         statement: Statement,
         digest: Digest,
     },
-    /// Asks for [`PeerMessage::ReadIndex`]. Both are known since [`crate::Version::V0_2_0`].
+    /// Asks for [`PeerMessage::ReadIndex`].
     ReadQuery {
         round: Digest,
     },
@@ -137,7 +126,7 @@ pub enum PeerMessage {
         slot: Slot,
     },
     /// The sender's replay differs from its stored `digests`, from slot `first` on. Asks for
-    /// [`PeerMessage::History`]. Both are known since [`crate::Version::V0_3_0`].
+    /// [`PeerMessage::History`].
     HistoryQuery {
         first: Slot,
         digests: Vec<(Slot, u64)>,
@@ -148,8 +137,7 @@ pub enum PeerMessage {
         first: Slot,
         confirmed: Slot,
     },
-    /// Asks for [`PeerMessage::Echo`]; see [`crate::round_trips`]. Both are known since
-    /// [`crate::Version::V0_3_0`].
+    /// Asks for [`PeerMessage::Echo`]; see [`crate::round_trips`].
     Probe {
         nonce: u64,
     },
@@ -157,21 +145,19 @@ pub enum PeerMessage {
         /// That of the probe.
         nonce: u64,
     },
-    /// Known since [`crate::Version::V0_4_0`].
     SlotResult(SlotResult),
     /// The last slot that the sender has admitted, and the barrier that it knows after it. It answers a
-    /// [`PeerMessage::HistoryQuery`] during an adoption. Known since [`crate::Version::V0_4_0`].
+    /// [`PeerMessage::HistoryQuery`] during an adoption.
     Admitted {
         configuration: ConfigurationNumber,
         slot: Slot,
         barrier: Option<smr_consensus::Barrier>,
     },
-    /// A successor asks the member that it replaces for [`PeerMessage::KeyShare`]. Both are known since
-    /// [`crate::Version::V0_4_0`], and count only between the replicas of a [`crate::Pairing`].
+    /// A successor asks the member that it replaces for [`PeerMessage::KeyShare`]. Both count only
+    /// between the replicas of a [`crate::Pairing`].
     KeyShareQuery,
     KeyShare(PresentShare),
-    /// The sender agrees on the digest of a block, and signs it with its reply key. This message and the next
-    /// two are known since [`crate::Version::V0_4_0`].
+    /// The sender agrees on the digest of a block, and signs it with its reply key.
     Cosigned {
         slot: Slot,
         digest: Digest,
@@ -188,9 +174,9 @@ pub enum PeerMessage {
     SharesWanted {
         until: Slot,
     },
-    /// See [`crate::primary_choice`]. Known since [`crate::Version::V0_4_0`].
+    /// See [`crate::primary_choice`].
     Load(LoadReport),
-    /// Asks for one of the next two about each command. All are known since [`crate::Version::V0_4_0`].
+    /// Asks for one of the next two about each command.
     Reads(ReadBatch),
     ReadLeaves(ReadLeaves),
     ReadsDeclined(Vec<Ticket>),
@@ -263,8 +249,7 @@ impl Verify for PeerMessage {
                 chunks.iter().for_each(|(_, chunk)| _ = chunk.digest());
                 Ok(())
             }
-            PeerMessage::Share { .. }
-            | PeerMessage::ShareOn { .. }
+            PeerMessage::ShareOn { .. }
             | PeerMessage::Agrees { .. }
             | PeerMessage::Cosigned { .. }
             | PeerMessage::SignaturesWanted { .. }
@@ -280,7 +265,6 @@ impl Verify for PeerMessage {
             | PeerMessage::Echo { .. }
             | PeerMessage::Load(_)
             | PeerMessage::Results { .. }
-            | PeerMessage::CommandResults { .. }
             | PeerMessage::ShareQuery { .. }
             | PeerMessage::StateQuery { .. }
             | PeerMessage::LeavesQuery { .. }

@@ -11,11 +11,10 @@ use crate::membership::reconfiguration::Misfit;
 use crate::parameters::scheduling::Scheduling;
 use crate::parameters::settings::{AgreedSettings, Settings};
 use crate::parameters::tuning::Tuned;
-use crate::parameters::version::{Outdated, Version};
+use crate::state::confirmation::ProgramFault;
 use crate::state::erasure::OldShares;
 use crate::state::programs::{OtherProgram, Programs};
 use crate::state::rights::Rights;
-use crate::state::settling::ProgramFault;
 use crate::state::web::WebStatus;
 use crate::witness::Difference;
 
@@ -68,8 +67,6 @@ pub enum Halt {
         "the application cannot read the state that the others certified ({0}); run the same version everywhere"
     )]
     RestoreFailed(String),
-    #[error(transparent)]
-    Outdated(#[from] Outdated),
     /// Its store is older than its vote for the checkpoint after this slot.
     #[error(
         "the store of this replica is older than its vote for the checkpoint after slot {0}, so its disk or virtual \
@@ -108,8 +105,6 @@ pub enum NotRestarted {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Status {
     pub phase: Phase,
-    /// Version of the service's behaviour after the last admitted slot.
-    pub version: Version,
     /// The programs that execute the log.
     pub programs: Programs,
     /// Agreed settings that differ from those of the genesis.
@@ -176,11 +171,8 @@ pub struct Status {
     /// Sections of a state that are fetched, and all of them.
     pub fetched: Option<(u32, u32)>,
     pub halted: Option<Halt>,
-    /// The last mistakes of the program that the log has settled, oldest first.
+    /// The last mistakes of the program that the log has found, oldest first.
     pub program_faults: Vec<ProgramFault>,
-    /// Whether this replica has not compared its last results with those of the others, or the log has yet to
-    /// settle a difference. Its `digest` may then be another one than theirs.
-    pub compares: bool,
     /// The settings that this replica has derived from its measurements.
     pub tuned: Vec<Tuned>,
 }

@@ -24,7 +24,7 @@ pub const LOG_STALLS_MS: u64 = 3_000;
 /// One sync of a checkpoint may have to write a large file.
 const CHECKPOINT_STALLS_MS: u64 = 60_000;
 
-/// States also differ for a moment before the log corrects a differing value.
+/// Votes also differ for a moment before the replicas adopt one state.
 const DIFFERS_MS: u64 = 2_000;
 
 /// Time for the other replicas to vote for a snapshot, apart from hashing it.
@@ -42,7 +42,7 @@ const OVERDUE_MS: u64 = 30_000;
 const FREQUENT_ABORTS: usize = 5;
 const ABORT_COUNTS_MS: u64 = 60_000;
 
-/// Earlier releases report none of these. The default shows no risk.
+/// A field that a status lacks has its default, which shows no risk.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Vitals {
@@ -83,7 +83,7 @@ pub struct Vitals {
     pub inherited: Inherited,
     /// The last ones of this process, the oldest first.
     pub stalls: Vec<Stall>,
-    /// `None` before the format version that has staged releases.
+    /// `None` if the status lacks it.
     pub staging: Option<StagingVitals>,
     pub purges: Purges,
     /// The move that made the current primary, if the replica consented to it.

@@ -234,8 +234,6 @@ pub enum Misfit {
     Unerased { confirmed: usize, needed: usize },
     #[error("the administrator of this service did not sign it")]
     Unsigned,
-    #[error("some replicas may run a release that cannot change members")]
-    Outdated,
 }
 
 /// A protocol by its name.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::{Digest, IdentityKey, PublicKey, Signature};
 use smr_wire::{ConfigurationNumber, ServiceId};
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 
 /// "After `configuration`, `key` signs the certificates of this service." It ends that configuration, so it
 /// cannot be used twice.
@@ -44,10 +44,6 @@ fn statement(service: ServiceId, configuration: ConfigurationNumber, key: &Publi
 }
 
 impl Kind for NewAdministrator {
-    fn since(&self) -> Version {
-        Version::V0_2_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.configuration < state.configurations.number()
     }
@@ -76,8 +72,8 @@ mod tests {
             let number = ConfigurationNumber(configuration);
             NewAdministrator::sign(&key(by), &key(next), genesis.service(), number)
         };
-        let hands_over = |order: NewAdministrator, version| {
-            let mut state = SystemState { version, ..SystemState::new(&genesis) };
+        let hands_over = |order: NewAdministrator| {
+            let mut state = SystemState::new(&genesis);
             applies(order, &mut state, &genesis).then_some(state.configurations)
         };
         let unproven = NewAdministrator { key: key(60).public(), ..order(99, 61, 0) };
@@ -87,10 +83,9 @@ mod tests {
             (order(99, 99, 0), "it has that key"),
             (unproven, "the new key has not signed"),
         ] {
-            assert_eq!(hands_over(bad, Version::LATEST), None, "{why}");
+            assert_eq!(hands_over(bad), None, "{why}");
         }
-        assert_eq!(hands_over(order(99, 60, 0), Version::V0_1_0), None, "earlier releases ignore it");
-        let mut configurations = hands_over(order(99, 60, 0), Version::LATEST).expect("it is right");
+        let mut configurations = hands_over(order(99, 60, 0)).expect("it is right");
         assert_eq!(configurations.current().administrator, key(99).public(), "until the barrier");
         let end = configurations.barrier().expect("just ordered");
         assert!(configurations.end_slot(end.slot));

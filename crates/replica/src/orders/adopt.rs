@@ -2,7 +2,7 @@
 
 use smr_wire::{ReplicaId, Timestamp};
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 signed! {
@@ -19,10 +19,6 @@ signed! {
 }
 
 impl Kind for Adopt {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.adoption.order || self.until < state.time
     }

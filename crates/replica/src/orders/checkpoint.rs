@@ -3,7 +3,7 @@
 
 use smr_wire::Slot;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 signed! {
@@ -17,10 +17,6 @@ signed! {
 }
 
 impl Kind for CheckpointOrder {
-    fn since(&self) -> Version {
-        Version::V0_2_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.last < state.programs.checkpoint()
     }
@@ -55,9 +51,6 @@ mod tests {
         assert!(!applies(&mut state, order(ADMINISTRATOR, 0)), "for an earlier checkpoint");
         assert_eq!(order(ADMINISTRATOR, 8).apply(&mut state, &genesis), Some(Applied::Checkpoint));
         assert!(applies(&mut state, order(ADMINISTRATOR, 8)));
-        state.version = Version::V0_1_0;
-        assert!(!applies(&mut state, order(ADMINISTRATOR, 8)), "some replicas may not know the order");
-        state.version = Version::LATEST;
         state.programs.note_checkpoint(Slot(9));
         assert!(!applies(&mut state, order(ADMINISTRATOR, 8)), "used up");
     }

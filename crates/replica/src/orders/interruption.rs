@@ -6,7 +6,7 @@
 
 use smr_wire::Slot;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 use crate::state::confirmation::Interrupted;
 
@@ -21,10 +21,6 @@ signed! {
 }
 
 impl Kind for Interruption {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.last < state.programs.checkpoint()
     }

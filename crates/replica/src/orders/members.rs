@@ -1,13 +1,9 @@
 //! The order for another group; see [`crate::reconfiguration`].
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::membership::reconfiguration::Reconfiguration;
 
 impl Kind for Reconfiguration {
-    fn since(&self) -> Version {
-        Version::V0_2_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.configuration < state.configurations.number()
     }

@@ -4,7 +4,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_app::host::tentative::verb_of;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 signed! {
@@ -33,10 +33,6 @@ pub fn is_verb(word: &str) -> bool {
 }
 
 impl Kind for PauseOrder {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.timers.order
     }
@@ -84,7 +80,7 @@ mod tests {
         ] {
             let order = PauseOrder::sign(&key(by), genesis.service(), number, action, verb.into());
             applies(order, &mut state, &genesis);
-            state = SystemState::read(&smr_wire::encode(&state), &genesis).unwrap();
+            state = SystemState::read(&smr_wire::encode(&state)).unwrap();
             assert_eq!(state.confirmation.quarantines.paused(state.time).count(), paused);
         }
     }

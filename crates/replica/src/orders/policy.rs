@@ -1,6 +1,6 @@
 //! The order for another [policy of the web](crate::web). It applies from its place in the log on.
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 use crate::state::web::Policy;
 
@@ -15,10 +15,6 @@ signed! {
 }
 
 impl Kind for NewPolicy {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.order <= state.web.order
     }

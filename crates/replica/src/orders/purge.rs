@@ -2,7 +2,6 @@
 
 use super::Kind;
 use crate::genesis::Genesis;
-use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
 
@@ -17,10 +16,6 @@ signed! {
 }
 
 impl Kind for PurgeOrder {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.timers.order
     }

@@ -11,7 +11,7 @@
 use smr_app::state::MIGRATION_NAME_BYTES_MAX;
 use smr_wire::Slot;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 signed! {
@@ -33,10 +33,6 @@ impl Reversal {
 }
 
 impl Kind for Reversal {
-    fn since(&self) -> Version {
-        Version::V0_3_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.last <= state.programs.checkpoint() && !self.is_due(state)
     }
@@ -73,10 +69,6 @@ mod tests {
         assert!(applies(&state, order(ADMINISTRATOR, 8)));
         assert!(!applies(&state, order(1, 8)), "signed by a replica");
         assert!(!applies(&state, order(ADMINISTRATOR, 9)) && !order(ADMINISTRATOR, 9).is_obsolete(&state));
-        assert!(!applies(
-            &SystemState { version: Version::V0_2_0, ..state.clone() },
-            order(ADMINISTRATOR, 8)
-        ));
         let (mut used, mut served) = (state.clone(), state);
         used.programs.note_checkpoint(Slot(9));
         served.programs.note_command(Slot(9));

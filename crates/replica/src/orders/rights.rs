@@ -1,8 +1,8 @@
 //! The order for other [rights of clients](crate::rights). They apply from its place in the log on.
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
-use crate::state::rights::{Right, Rights};
+use crate::state::rights::Rights;
 
 signed! {
     tag = "SMRCLOUD-RIGHTS-V1";
@@ -12,11 +12,6 @@ signed! {
 }
 
 impl Kind for NewRights {
-    fn since(&self) -> Version {
-        let has_relay = self.rights.clients.iter().flatten().any(|(_, right)| *right == Right::Relay);
-        if has_relay { Version::V0_4_0 } else { Version::V0_2_0 }
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.rights.order <= state.rights.order
     }
@@ -39,6 +34,7 @@ mod tests {
     use super::*;
     use crate::common::{genesis, key};
     use crate::orders::tests::applies;
+    use crate::state::rights::Right;
 
     fn client(seed: u8) -> ClientId {
         ClientId(key(seed).public())
@@ -54,25 +50,20 @@ mod tests {
             NewRights::sign(&key(by), service, Rights { order: number, clients: clients.clone() })
         };
         let mut state = SystemState::new(&genesis);
-        let mut follow = |order: &NewRights, version| {
-            state.version = version;
+        let mut follow = |order: &NewRights| {
             let follows = applies(order.clone(), &mut state, &genesis);
             (follows, [reader, writer, client(52)].map(|client| state.rights.of(client)))
         };
         let all = [Some(Right::All); 3];
-        for (bad, version, why) in [
-            (order(1, 1), Version::V0_2_0, "signed by a replica"),
-            (order(99, 0), Version::V0_2_0, "without a number"),
-            (order(99, 1), Version::V0_1_0, "earlier releases ignore it"),
-        ] {
-            assert_eq!(follow(&bad, version), (false, all), "{why}");
+        for (bad, why) in [(order(1, 1), "signed by a replica"), (order(99, 0), "without a number")] {
+            assert_eq!(follow(&bad), (false, all), "{why}");
         }
         let listed = [Some(Right::Read), Some(Right::All), None];
-        assert_eq!(follow(&order(99, 2), Version::V0_2_0), (true, listed));
+        assert_eq!(follow(&order(99, 2)), (true, listed));
         let open = |order| NewRights::sign(&key(99), service, Rights { order, clients: None });
         for earlier in [1, 2] {
-            assert_eq!(follow(&open(earlier), Version::V0_2_0), (false, listed), "order {earlier}");
+            assert_eq!(follow(&open(earlier)), (false, listed), "order {earlier}");
         }
-        assert_eq!(follow(&open(3), Version::V0_2_0), (true, all));
+        assert_eq!(follow(&open(3)), (true, all));
     }
 }

@@ -2,7 +2,7 @@
 
 use smr_wire::ConfigurationNumber;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::parameters::scheduling::Scheduling;
 use crate::signed::signed;
 
@@ -16,10 +16,6 @@ signed! {
 }
 
 impl Kind for NewScheduling {
-    fn since(&self) -> Version {
-        self.scheduling.since()
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.configuration < state.configurations.number()
             || self.scheduling == state.configurations.last().scheduling
@@ -44,7 +40,6 @@ mod tests {
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
     use crate::orders::tests::applies;
-    use crate::parameters::scheduling::AUTO;
 
     #[test]
     fn the_next_configuration_has_the_scheduler_that_the_administrator_signed_for_it() {
@@ -53,14 +48,8 @@ mod tests {
             let scheduling = Scheduling { preset: preset.into(), primaries: 1, steps: 1 };
             NewScheduling::sign(&key(by), genesis.service(), ConfigurationNumber(configuration), scheduling)
         };
-        for (bad, version) in [
-            (order(1, 0, "mat"), Version::LATEST),
-            (order(ADMINISTRATOR, 1, "mat"), Version::LATEST),
-            (order(ADMINISTRATOR, 0, "lsa"), Version::LATEST),
-            (order(ADMINISTRATOR, 0, "mat"), Version::V0_1_0),
-            (order(ADMINISTRATOR, 0, AUTO), Version::V0_2_0),
-        ] {
-            let mut state = SystemState { version, ..SystemState::new(&genesis) };
+        for bad in [order(1, 0, "mat"), order(ADMINISTRATOR, 1, "mat"), order(ADMINISTRATOR, 0, "lsa")] {
+            let mut state = SystemState::new(&genesis);
             assert!(!applies(bad.clone(), &mut state, &genesis), "{bad:?}");
         }
         let (order, mut state) = (order(ADMINISTRATOR, 0, "mat"), SystemState::new(&genesis));

@@ -1,7 +1,7 @@
 //! The order for other agreed settings. The next configuration has them.
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
-use crate::parameters::settings::{AgreedSettings, version_needed};
+use super::{Applied, Genesis, Kind, SystemState};
+use crate::parameters::settings::AgreedSettings;
 use crate::signed::signed;
 
 signed! {
@@ -12,10 +12,6 @@ signed! {
 }
 
 impl Kind for NewSettings {
-    fn since(&self) -> Version {
-        version_needed(&self.agreed.settings)
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.agreed.order <= state.configurations.last().agreed.order
     }
@@ -58,16 +54,5 @@ mod tests {
         assert_eq!(configurations.current().config(&genesis), genesis.config);
         assert!(configurations.end_slot(end.slot));
         assert_eq!(configurations.current().config(&genesis).checkpoint_slots, 70);
-    }
-
-    #[test]
-    fn a_limit_of_the_state_is_ignored_until_all_replicas_know_it() {
-        let genesis = genesis(ProtocolName::Pbft, 1);
-        let agreed = AgreedSettings { order: 1, settings: [("state_bytes_max".into(), 70)].into() };
-        let order = NewSettings::sign(&key(99), genesis.service(), agreed);
-        let counts = |version| {
-            applies(order.clone(), &mut SystemState { version, ..SystemState::new(&genesis) }, &genesis)
-        };
-        assert_eq!([Version::V0_2_0, Version::V0_3_0].map(counts), [false, true]);
     }
 }

@@ -2,7 +2,7 @@
 
 use smr_app::state::MIGRATION_NAME_BYTES_MAX;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 use crate::state::programs::BUILDS_MAX;
 use crate::state::staging::StagePlan;
@@ -19,10 +19,6 @@ signed! {
 }
 
 impl Kind for Stage {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.staging.order
     }

@@ -10,7 +10,7 @@
 
 use smr_wire::Timestamp;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 signed! {
@@ -25,10 +25,6 @@ signed! {
 }
 
 impl Kind for SetTime {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.timers.order
     }

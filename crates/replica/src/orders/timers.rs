@@ -2,7 +2,7 @@
 
 use smr_app::host::timers::TimerChange;
 
-use super::{Applied, Genesis, Kind, SystemState, Version};
+use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
 
 /// Most bytes of an encoded change, so that its order fits into a system entry.
@@ -21,10 +21,6 @@ signed! {
 }
 
 impl Kind for TimerOrder {
-    fn since(&self) -> Version {
-        Version::V0_4_0
-    }
-
     fn is_obsolete(&self, state: &SystemState) -> bool {
         self.number <= state.timers.order
     }
@@ -60,11 +56,9 @@ mod tests {
         let genesis = genesis(ProtocolName::Pbft, 1);
         let change = TimerChange { action: TimerAction::Cancel, selection: TimerSelection::default() };
         let order = |(by, number)| TimerOrder::sign(&key(by), genesis.service(), number, change.clone());
-        let mut state = SystemState { version: Version::V0_3_0, ..SystemState::new(&genesis) };
-        assert!(!applies(order((ADMINISTRATOR, 1)), &mut state, &genesis));
-        state.version = Version::V0_4_0;
+        let mut state = SystemState::new(&genesis);
         let orders = [(1, 1), (ADMINISTRATOR, 1), (ADMINISTRATOR, 1), (ADMINISTRATOR, 2)].map(order);
         assert_eq!(orders.map(|order| applies(order, &mut state, &genesis)), [false, true, false, true]);
-        assert_eq!(SystemState::read(&smr_wire::encode(&state), &genesis).unwrap().timers, state.timers);
+        assert_eq!(SystemState::read(&smr_wire::encode(&state)).unwrap().timers, state.timers);
     }
 }

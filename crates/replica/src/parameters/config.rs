@@ -14,13 +14,8 @@ pub const COMMAND_BYTES_MAX: u32 = 256 << 10;
 /// Most bytes of a reply in a new service, and in the test kits.
 pub const REPLY_BYTES_MAX: u32 = 512 << 10;
 
-/// Time for which a command may compute between two operations on locks before its replica waits for the log
-/// to settle it, in ms.
-pub const COMMAND_MS: u64 = 500;
-
-/// Time after which a command is ended that computes without an operation on a lock, in ms. No correct
-/// replica may compute so much more slowly than another that it needs this time for [`COMMAND_MS`] of theirs.
-pub const ENDLESS_MS: u64 = 10 * COMMAND_MS;
+/// Time for which a command may compute or sleep, in ms, unless the setting `command_ms` names another.
+pub const ENDLESS_MS: u64 = 5000;
 
 /// Time without a slot after which a durable service takes a checkpoint, in ms of agreed time. A shorter one
 /// costs more checkpoints if commands are rare.
@@ -105,12 +100,11 @@ pub struct Config {
     /// machines only crash. 0 if they then believe each replica.
     pub certified_replies: u32,
     /// 1 if replicas answer only after the log has confirmed that their results are equal. It costs a round
-    /// of ordering, and a mistake of the program then has no effect. 0 if they answer at once.
-    /// `[application] confirm` sets it, to 1 by default for programs.
+    /// of ordering, and a mistake of the program then has no effect. 0 if they answer at once, as only
+    /// those of a built-in application do. Users cannot set it.
     pub confirm: u32,
     /// Time for which a command may compute or sleep under `confirm`, in ms. Waits for a core or a lock do
-    /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s, which
-    /// begin again at each operation if the service began before release 0.4.0.
+    /// not count. All commands wait this long for one that hangs. 200 ms to 1 h. 0 stands for 5 s.
     pub command_ms: u64,
     /// Number of processes that execute the commands of an atomic application in another language, 1 to 64.
     /// Reads on a snapshot get as many of their own. Each needs its memory, and helps only with a free core.

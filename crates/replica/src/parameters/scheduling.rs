@@ -4,8 +4,6 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_uds::{BadConfig, Config, preset};
 
-use crate::parameters::version::Version;
-
 /// Most commands that may wait on conditions of the application at a time. Each costs memory for its bytes.
 /// Further ones end with a fault.
 pub const WAITING_MAX: u32 = 1024;
@@ -47,11 +45,6 @@ impl Scheduling {
     /// Whether a fill marker follows the commands of each slot.
     pub fn fills_each_slot(&self) -> bool {
         self.preset == AUTO
-    }
-
-    /// The first version under which an order can name this scheduler.
-    pub fn since(&self) -> Version {
-        if self.preset == AUTO { Version::V0_3_0 } else { Version::V0_2_0 }
     }
 
     /// The settings of the scheduler.

@@ -1,8 +1,7 @@
 //! Settings by name. Each has one of three kinds:
 //!
 //! - *Fixed* ones stay for the life of a service.
-//! - *Agreed* ones change with the configuration, on all replicas at once. Replicas of different releases
-//!   must accept the same values, so their ranges change only with a [version](crate::version).
+//! - *Agreed* ones change with the configuration, on all replicas at once.
 //! - *Local* ones may change at any time, on each replica alone. They change neither a decision taken from
 //!   the log, nor what a correct replica accepts of another, nor a promise.
 
@@ -13,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use smr_consensus::config::BadConfig;
 
 use crate::parameters::config::Config;
-use crate::parameters::version::Version;
 
 /// Values of some settings, by name.
 pub type Settings = BTreeMap<String, u64>;
@@ -47,15 +45,6 @@ pub const STATE_BYTES_MAX: &str = "state_bytes_max";
 
 /// The agreed setting under which slots need a [confirmation](crate::confirmation).
 pub const CONFIRM: &str = "confirm";
-
-/// The earliest version whose replicas all accept these agreed settings.
-pub fn version_needed(settings: &Settings) -> Version {
-    if [CONFIRM, "command_ms", "erasure_ms"].iter().any(|name| settings.contains_key(*name)) {
-        return Version::V0_4_0;
-    }
-    let later = [STATE_BYTES_MAX, "idempotency_ms", "idempotency_bytes_max"];
-    if later.iter().any(|name| settings.contains_key(*name)) { Version::V0_3_0 } else { Version::V0_2_0 }
-}
 
 /// Those of the `settings` that are of one `kind`: [`AGREED`] or [`LOCAL`].
 pub fn of_kind(kind: &[&str], settings: &Settings) -> Settings {
@@ -265,7 +254,7 @@ impl Config {
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BadSetting {
-    #[error("there is no setting `{0}`; another release may have it")]
+    #[error("there is no setting `{0}`")]
     Unknown(String),
     #[error("`{0}` never changes")]
     Fixed(String),

@@ -18,7 +18,6 @@ use smr_crypto::{Digest, IdentityKey};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::genesis::Genesis;
-use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
 use crate::state::staging::Cancellation;
 use crate::state::system::{SystemState, history_after};
@@ -44,14 +43,12 @@ pub(crate) fn far_above(system: &SystemState, clock: Timestamp) -> Slot {
 /// Makes the brake's orders, the policies and the sign-ins of all lost histories obsolete, so that no faulty
 /// replica can repeat one. An administrator signs less than one order per second, on average.
 pub(crate) fn skip_lost_orders(system: &mut SystemState, clock: Timestamp) {
-    if system.version >= Version::V0_4_0 {
-        let last = u32::try_from(clock.0 / 1000).unwrap_or(0);
-        system.timers.order = system.timers.order.max(last);
-        system.adoption.revoke_up_to(last);
-        // The policy may have API keys that were revoked since. The administrator orders the current one.
-        system.web.set_policy(system.web.order.max(last), None);
-        system.web.begin_again(clock);
-    }
+    let last = u32::try_from(clock.0 / 1000).unwrap_or(0);
+    system.timers.order = system.timers.order.max(last);
+    system.adoption.revoke_up_to(last);
+    // The policy may have API keys that were revoked since. The administrator orders the current one.
+    system.web.set_policy(system.web.order.max(last), None);
+    system.web.begin_again(clock);
 }
 
 /// The state of a backup after empty slots up to one that no history of the service has used. If the log has
@@ -126,7 +123,7 @@ mod tests {
     use smr_wire::{ClientId, ConfigurationNumber, SessionId};
 
     use super::*;
-    use crate::common::{ADMINISTRATOR, genesis, genesis_at, key};
+    use crate::common::{ADMINISTRATOR, genesis, key};
     use crate::state::configuration::tests::readmission;
     use crate::state::confirmation::{Command, Work};
     use crate::{Order, TimerOrder};
@@ -166,27 +163,25 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_whose_end_is_decided_ends_below_the_skipped_slots_under_each_version() {
-        for version in [Version::V0_1_0, Version::V0_2_0, Version::LATEST] {
-            let genesis = genesis_at(version, ProtocolName::Pbft, 1);
-            let mut system = SystemState::new(&genesis);
-            let (order, place) = (readmission(&genesis, 99, 1, 0, 50), system.place());
-            assert!(system.configurations.readmit(ReplicaId(1), &order, place, &genesis));
-            let system = after_unused_slots(system, &genesis, MADE);
-            let configurations = &system.configurations;
-            assert_eq!((configurations.number(), configurations.barrier()), (ConfigurationNumber(1), None));
-            let keys = [0, 1, 2, 3].map(key);
-            let (certificate, snapshot) = certified(&system, &[], &genesis, (0..).map(ReplicaId).zip(&keys));
-            assert_eq!((certificate.checkpoint.slot, certificate.votes.len()), (system.slot, 3));
-            // A snapshot gives the size of the state when it is read.
-            let size = crate::state::state_size::StateSize::new(&system, 0);
-            assert_eq!(snapshot.read(&genesis).expect("a state").0, SystemState { size, ..system });
-        }
+    fn a_configuration_whose_end_is_decided_ends_below_the_skipped_slots() {
+        let genesis = genesis(ProtocolName::Pbft, 1);
+        let mut system = SystemState::new(&genesis);
+        let (order, place) = (readmission(&genesis, 99, 1, 0, 50), system.place());
+        assert!(system.configurations.readmit(ReplicaId(1), &order, place, &genesis));
+        let system = after_unused_slots(system, &genesis, MADE);
+        let configurations = &system.configurations;
+        assert_eq!((configurations.number(), configurations.barrier()), (ConfigurationNumber(1), None));
+        let keys = [0, 1, 2, 3].map(key);
+        let (certificate, snapshot) = certified(&system, &[], &genesis, (0..).map(ReplicaId).zip(&keys));
+        assert_eq!((certificate.checkpoint.slot, certificate.votes.len()), (system.slot, 3));
+        // A snapshot gives the size of the state when it is read.
+        let size = crate::state::state_size::StateSize::new(&system, 0);
+        assert_eq!(snapshot.read().expect("a state").0, SystemState { size, ..system });
     }
 
     #[test]
     fn neither_a_carried_command_nor_an_unconfirmed_release_outlasts_the_point_of_a_restore() {
-        let mut system = SystemState::new(&genesis_at(Version::LATEST, ProtocolName::Pbft, 1));
+        let mut system = SystemState::new(&genesis(ProtocolName::Pbft, 1));
         let ([old, new], caller) = ([1, 2].map(|build| vec![Digest([build; 32])]), ClientId(key(7).public()));
         system.programs.swap(old.clone(), Slot(1));
         system.programs.swap(new, Slot(2));
@@ -207,7 +202,7 @@ mod tests {
 
     #[test]
     fn an_order_of_a_lost_history_cancels_no_restored_timer() {
-        let genesis = genesis_at(Version::LATEST, ProtocolName::Pbft, 1);
+        let genesis = genesis(ProtocolName::Pbft, 1);
         let change = TimerChange { action: TimerAction::Cancel, selection: TimerSelection::default() };
         let mut system = SystemState::new(&genesis);
         for clock in [MADE, MADE.plus_ms(DAY_MS)] {

@@ -132,7 +132,7 @@ impl Replica {
     /// Collections with confirmed changes differ only after a fault of memory, which must not spread.
     fn has_own_snapshot(&mut self, slot: Slot) -> bool {
         self.adopting.has_own_snapshot = self.adopting.has_own_snapshot.or_else(|| {
-            let (_, chunks) = self.checkpoints.image(slot)?.read(&self.genesis).ok()?;
+            let (_, chunks) = self.checkpoints.image(slot)?.read().ok()?;
             Some(PageReader::begin(HostState::read(&chunks).ok()?.1).is_none())
         });
         self.adopting.has_own_snapshot == Some(true)

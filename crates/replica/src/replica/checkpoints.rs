@@ -9,7 +9,6 @@ use super::Replica;
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::status::Flaw;
 use crate::interface::vitals::{MistakeVitals, StagingVitals, Vitals};
-use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
 
@@ -20,7 +19,7 @@ impl Replica {
         Vitals {
             pairing,
             inherited,
-            staging: (self.system.version >= Version::V0_4_0).then(|| StagingVitals {
+            staging: Some(StagingVitals {
                 order: self.system.staging.order,
                 is_under_way: self.system.staging.staged.is_some(),
                 cancelled: self.system.staging.cancelled.clone(),
@@ -113,9 +112,9 @@ impl Replica {
         }
     }
 
-    /// Votes for the stored snapshot after `slot`, unless it may rest on a command that is not settled.
+    /// Votes for the stored snapshot after `slot`, unless it rests on a replay that differs.
     pub(super) fn vote_for(&mut self, slot: Slot) {
-        if !self.votes_for_own(slot) || self.cases.defers_vote(slot) {
+        if !self.votes_for_own(slot) || self.replaying.defers_vote(slot) {
             return;
         }
         if let Some(vote) = self.checkpoints.vote(slot, &self.local) {
@@ -144,7 +143,8 @@ impl Replica {
             return;
         };
         if own != checkpoint.digest {
-            if self.adopting.has_source(checkpoint.slot) {
+            // After a conversion, the certificate may be of a later state in the stored format.
+            if self.adopting.has_source(checkpoint.slot) || self.is_converted() {
                 return self.replace_state(Flaw::Diverged(checkpoint.slot), checkpoint.slot);
             }
             let (slot, certified) = (checkpoint.slot, checkpoint.digest);
@@ -157,7 +157,6 @@ impl Replica {
         self.checkpoints.stabilise(certificate);
         self.initial = Vec::new();
         self.report(Observation::Stable(checkpoint.slot));
-        self.release_up_to(checkpoint.slot);
         self.keep_newest();
     }
 }

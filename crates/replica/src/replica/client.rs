@@ -15,7 +15,6 @@ use super::{Offering, Replica};
 use crate::interface::effect::{Effect, Observation};
 use crate::interface::message::PeerMessage;
 use crate::interface::reads::is_stale_read;
-use crate::parameters::version::Version;
 use crate::replies::signers::Turn;
 use crate::replies::waiting::ConnectionId;
 use crate::replies::{BlockProof, Enough, Statement};
@@ -42,7 +41,7 @@ impl Replica {
         }
         let is_closed = self.is_silent() || self.takes_no_commands();
         let is_unready = self.endpoints.is_none() || is_closed || self.transfer.is_wanted();
-        if is_unready || !self.is_readable_by_all(&entry) || !self.is_proven(&entry) {
+        if is_unready || !self.is_proven(&entry) {
             return self.turn_away(connection, &entry);
         }
         if entry.bytes() > self.config.request_bytes_max as usize {
@@ -112,20 +111,9 @@ impl Replica {
     /// Offers the end of a session for ordering, unless the session is not open: such requests would fill the
     /// log. The client waits for no answer, and a session that is not closed gives way by itself.
     fn on_close(&mut self, entry: Entry, is_open: bool) {
-        if is_open && self.is_readable_by_all(&entry) && !self.is_silent() && !self.takes_no_commands() {
+        if is_open && !self.is_silent() && !self.takes_no_commands() {
             self.inbox.push_back(EngineEvent::Offer(entry));
         }
-    }
-
-    /// Whether every replica of the service can read `entry`. Before a version begins, some may run a release
-    /// that drops each message with a call of that version.
-    pub(super) fn is_readable_by_all(&self, entry: &Entry) -> bool {
-        let EntryBody::Client(request) = entry.body() else { return true };
-        let needed = match request.call {
-            Call::Open { .. } | Call::Commands { .. } => Version::V0_1_0,
-            Call::Close { .. } | Call::TimedCommands { .. } => Version::V0_2_0,
-        };
-        self.system.version >= needed
     }
 
     /// Whether the others accept `entry` from this replica. Unless machines do not lie, they check the
@@ -181,7 +169,7 @@ impl Replica {
     /// Proves the replies of an executed slot, or signs them.
     pub(super) fn certify(&mut self, slot: Slot) {
         let Some(block) = self.blocks.get(slot) else { return };
-        if self.is_silent() || self.executes_again() || self.cases.holds_back(slot) {
+        if self.is_silent() || self.executes_again() || self.replaying.holds_back(slot) {
             return;
         }
         if self.local.group.model == FaultModel::Crash
@@ -223,8 +211,7 @@ impl Replica {
     pub(super) fn sign_or_agree(&mut self, slot: Slot) {
         let statement = Statement::Block(slot);
         let Some(digest) = self.statement_digest(statement) else { return };
-        let signs_all =
-            self.system.version < Version::V0_2_0 || self.is_distant() || self.signers.is_needed();
+        let signs_all = self.is_distant() || self.signers.is_needed();
         let is_signer = self.signers.of(self.turn(slot)).any(|signer| signer == self.local.me);
         if signs_all || (is_signer && self.lacks_shares(slot, digest)) {
             self.sign(statement);
@@ -242,20 +229,6 @@ impl Replica {
             self.ask_shares(slot);
         }
         self.reply(slot);
-    }
-
-    /// Under earlier versions, some replicas may not know the message with a digest.
-    pub(super) fn share_message(
-        &self,
-        statement: Statement,
-        digest: Digest,
-        share: SignatureShare,
-    ) -> PeerMessage {
-        if self.system.version >= Version::V0_2_0 {
-            PeerMessage::ShareOn { statement, digest, share }
-        } else {
-            PeerMessage::Share { statement, share }
-        }
     }
 
     /// Handles the pool's answer to an offered request.
@@ -291,13 +264,13 @@ impl Replica {
         if self.is_silent() || self.executes_again() || self.statement_digest(statement) != Some(digest) {
             return;
         }
-        self.shares.add(statement, self.local.me, Some(digest), share);
+        self.shares.add(statement, self.local.me, digest, share);
         self.endorse(statement);
     }
 
     /// Agrees on the digest of a block of replies, for which this replica has no share.
     pub(super) fn agree(&mut self, statement: Statement, digest: Digest) {
-        if self.system.version >= Version::V0_2_0 && matches!(statement, Statement::Block(_)) {
+        if matches!(statement, Statement::Block(_)) {
             self.shares.agree(statement, self.local.me, digest);
             self.endorse(statement);
         }
@@ -369,9 +342,7 @@ impl Replica {
                 let relies = |key: Key| {
                     self.waiting.connection(&key).is_some_and(|connection| self.relying.contains(&connection))
                 };
-                if self.system.version < Version::V0_2_0
-                    || self.blocks.answered_by(slot, &self.waiting).any(relies)
-                {
+                if self.blocks.answered_by(slot, &self.waiting).any(relies) {
                     self.blocks.check(slot);
                 }
                 self.blocks.is_checked(slot)
@@ -383,14 +354,12 @@ impl Replica {
         true
     }
 
-    /// The replicas that must agree before a signature is made. f+1 can make one. But if an application is
-    /// not deterministic, two groups of f+1 replicas could give two replies.
+    /// The replicas that must agree before a signature is made. f+1 can make one. But a correct contact lets
+    /// no replica whose memory has failed sign a wrong reply together with f liars.
     pub(super) fn enough(&self, statement: Statement, key: &GroupKey) -> Enough {
         let shares = key.threshold.into();
         match statement {
-            Statement::Block(_) if self.system.version >= Version::V0_2_0 => {
-                Enough { agree: self.local.group.available(), shares }
-            }
+            Statement::Block(_) => Enough { agree: self.local.group.available(), shares },
             _ => Enough { agree: shares, shares },
         }
     }
@@ -432,7 +401,7 @@ impl Replica {
             }
             (Statement::ReplyKeys(..), Some(signature)) => self.on_reply_keys_certified(signature),
             // Only f+1 replicas have signed, so no further share may be on its way.
-            (Statement::Block(slot), None) if self.system.version >= Version::V0_2_0 => self.ask_shares(slot),
+            (Statement::Block(slot), None) => self.ask_shares(slot),
             (_, None) => {}
         }
         self.combine_next();
@@ -484,16 +453,13 @@ impl Replica {
     /// Repeats messages that may have been lost: shares, an unfinished checkpoint vote and key generation.
     pub(super) fn repeat(&mut self) {
         self.quota.reset();
-        if self.system.version >= Version::V0_2_0 {
-            self.local.verifier.verify_together();
-            if self.genesis.durable {
-                self.inbox.push_back(EngineEvent::ProposeAhead);
-            }
+        if self.genesis.durable {
+            self.inbox.push_back(EngineEvent::ProposeAhead);
         }
         self.checkpoints.period_passed();
         self.tick_confirming();
         self.tick_results();
-        self.tick_cases();
+        self.tick_converted();
         self.tick_configurations();
         self.tick_orders();
         self.advance_keys();
@@ -524,49 +490,5 @@ impl Replica {
         self.ask_for_reply_keys();
         self.tick_demand();
         self.combine_next();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use smr_consensus::sync::SyncMessage;
-    use smr_consensus::verified::{Rules, Verified};
-    use smr_consensus::{Message, Protocol, ProtocolName, lanes};
-    use smr_crypto::Verifier;
-    use smr_crypto::dkg::{DealingSeed, DecryptionKey};
-    use smr_wire::{Request, SessionId, Timestamp};
-
-    use super::*;
-    use crate::common::{genesis, key};
-    use crate::{Event, Incoming, Input, Secrets};
-
-    #[test]
-    fn the_end_of_a_session_that_a_peer_forwards_is_dropped_while_a_replica_may_be_unable_to_read_it() {
-        let genesis = Arc::new(genesis(ProtocolName::Paxos, 1));
-        let verifier = Arc::new(Verifier::new(8));
-        let forwarded = [Call::Close { session: SessionId(1) }, Call::Open { nonce: 1, window: 1 }]
-            .map(|call| Entry::new(EntryBody::Client(Request::sign(&key(50), genesis.service(), call))));
-        let (group, config) = (genesis.group(), &genesis.config.consensus);
-        let rules = Rules { group: &group, config, verifier: &verifier };
-        let message = Message::Lanes(lanes::Message::SyncMessage(SyncMessage::Forward(forwarded.to_vec())));
-        let message = Verified::check(ReplicaId(2), message, &rules).expect("valid");
-        for (version, kept) in [(Version::V0_1_0, [false, true]), (Version::V0_2_0, [true, true])] {
-            let secrets = Secrets {
-                identity: Arc::new(key(1)),
-                decryption: Arc::new(DecryptionKey::from_seed(&[1; 32])),
-                next_decryption: None,
-                dealing_seed: DealingSeed([1; 32]),
-            };
-            let incarnation = genesis.members[1].incarnation;
-            let mut replica =
-                Replica::new(genesis.clone(), ReplicaId(1), secrets, incarnation, verifier.clone());
-            replica.system.version = version;
-            let event = Event::Peer(Incoming::Consensus(message.clone()));
-            replica.step(Input { clock: Timestamp(1), event }, &mut Vec::new());
-            let waiting = replica.engine().waiting();
-            assert_eq!(forwarded.each_ref().map(|entry| waiting.contains(entry)), kept, "{version}");
-        }
     }
 }

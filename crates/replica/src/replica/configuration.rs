@@ -28,7 +28,6 @@ use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Misfit, Reconfiguration};
 use crate::membership::zone::ZoneReadmission;
 use crate::orders::Order;
-use crate::parameters::version::Version;
 use crate::replica::early_messages::Early;
 use crate::state::configuration::Configuration;
 use crate::state::system::{SystemCommand, SystemState};
@@ -123,7 +122,6 @@ impl Beginning {
         let group = configuration.group(service);
         // Only the state with which a configuration begins does not contain the statement about itself.
         let opening = match system.resharing.opening {
-            _ if system.version < Version::V0_2_0 => None,
             Some((number, opening)) if number == group.configuration => opening,
             _ => {
                 let opening = Some(certificate.checkpoint.statement(&group));
@@ -173,9 +171,7 @@ impl Replica {
         {
             self.offer_system(&SystemCommand::Rejoin(readmission));
         }
-        // Earlier releases cannot read this command.
-        if self.system.version >= Version::V0_2_0
-            && let Some(readmission) = self.transition.zone_readmission.clone()
+        if let Some(readmission) = self.transition.zone_readmission.clone()
             && self.is_useful(&readmission.readmission)
         {
             self.offer_system(&SystemCommand::RejoinInZone(Box::new(readmission)));
@@ -339,7 +335,6 @@ impl Replica {
         // include them.
         self.decided.clear();
         self.forget_results();
-        self.foresee_again();
         // The new engine has nothing to vote for yet, so the state comes first. Otherwise its primary would
         // fill the slots from 1 on.
         if let Some(barrier) = self.barrier() {
@@ -476,7 +471,7 @@ mod tests {
                 let seed = 50 + u8::try_from(configuration).expect("small");
                 let slot = 10 + 200 * u64::from(configuration);
                 let word = readmission(&genesis, 99, 1, configuration, seed);
-                let place = at(slot, Version::LATEST);
+                let place = at(slot);
                 assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
                 if configuration < earlier {
                     let barrier = system.configurations.barrier().expect("just admitted");
@@ -554,7 +549,7 @@ mod tests {
         let (mut system, present) = without(0, &genesis);
         replace(&mut system, 1, &genesis);
         let mut replica = waiting(&genesis);
-        let stored = SystemState::read(&smr_wire::encode(&system), &genesis).expect("just written");
+        let stored = SystemState::read(&smr_wire::encode(&system)).expect("just written");
         take_over(&mut replica, stored.slot.next(), stored);
         let status = SyncMessage::Status { view: View(0), installed: true, decided: Slot(0) };
         let status = smr_consensus::Message::Pbft(pbft::Message::SyncMessage(status));
@@ -636,7 +631,7 @@ mod tests {
                 Err(why) => assert!(has_left && matches!(why, crate::CannotResume::Left(_)), "{why}"),
             }
             let word = readmission(&genesis, 99, 1, configuration.into(), 50 + configuration);
-            let place = at(10 + 200 * u64::from(configuration), Version::LATEST);
+            let place = at(10 + 200 * u64::from(configuration));
             assert!(system.configurations.readmit(ReplicaId(1), &word, place, &genesis));
             let barrier = system.configurations.barrier().expect("just admitted");
             assert!(system.configurations.end_slot(barrier.slot));

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use smr_app::host::tentative::{SlotEnd, SlotMode};
 use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, LateOutcome, SlotRules, SlotWork};
+use smr_app::{CommandOutcome, LateOutcome, Place, SlotWork};
 use smr_consensus::EngineEvent;
 use smr_crypto::Digest;
 use smr_wire::Slot;
@@ -37,6 +37,8 @@ pub(super) struct Confirming {
     verified: Slot,
     /// Up to this slot they count even if it has not, because the administrator accepts changed answers.
     accepted: Slot,
+    /// The commands among them that do not end any more, by their slots. They do not begin.
+    stops: BTreeMap<Slot, Vec<Place>>,
     base: Base,
     exchange: Exchange,
     outvoted: Option<Outvoted>,
@@ -52,7 +54,7 @@ pub(super) struct Confirming {
 struct Pending {
     fate: Fate,
     /// Until the end of the step. A replay often finds the abort by then, and never runs the culprit.
-    ungiven: Option<(SlotWork, SlotRules)>,
+    ungiven: Option<SlotWork>,
     report: Option<Report>,
     /// Of a tentative slot that the host has reported.
     result: Option<(Digest, SlotEnd)>,
@@ -76,6 +78,7 @@ pub(super) struct Report {
     pub(super) outcomes: Vec<Option<CommandOutcome>>,
     pub(super) late: Vec<LateOutcome>,
     pub(super) results: Vec<u64>,
+    pub(super) words: Vec<String>,
 }
 
 /// The application's state after the last ended slot.
@@ -105,9 +108,14 @@ impl Confirming {
 
     /// As [`Confirming::install`], if the same slots follow again.
     pub(super) fn begin_again(&mut self) {
-        let accepted = self.accepted;
+        let kept = (self.accepted, std::mem::take(&mut self.stops));
         self.install();
-        self.accepted = accepted;
+        (self.accepted, self.stops) = kept;
+    }
+
+    /// The commands of `slot` that the administrator has given up.
+    pub(super) fn stops(&self, slot: Slot) -> Vec<Place> {
+        self.stops.get(&slot).cloned().unwrap_or_default()
     }
 
     /// Lets the open slots end with the results of this replica.
@@ -129,11 +137,6 @@ impl Confirming {
         !self.pending.is_empty()
     }
 
-    /// Whether the host was asked for the [`SlotEnd`] of `slot`.
-    pub(super) fn is_tentative(&self, slot: Slot) -> bool {
-        self.pending.get(&slot).is_some_and(|pending| !matches!(pending.fate, Fate::Final | Fate::Idle))
-    }
-
     /// Whether no slot can end before the log or the peers continue.
     pub(super) fn awaits_others(&self) -> bool {
         self.outvoted.is_some() || self.pending.values().next().is_some_and(|first| first.fate == Fate::Open)
@@ -147,11 +150,11 @@ impl Replica {
     }
 
     /// Hands an admitted slot to the host, at once or when the step ends.
-    pub(super) fn give(&mut self, work: SlotWork, rules: SlotRules) {
-        let fate = match rules.supervision.mode {
+    pub(super) fn give(&mut self, work: SlotWork) {
+        let fate = match work.rules.supervision.mode {
             SlotMode::Final if !self.confirming.has_pending() => {
                 self.confirming.base = Base::Unknown;
-                return self.effects.push(Effect::Execute(work, rules));
+                return self.effects.push(Effect::Execute(work));
             }
             SlotMode::Final => Fate::Final,
             SlotMode::Idle => Fate::Idle,
@@ -161,7 +164,7 @@ impl Replica {
         if self.offline.map_or_else(|| self.replaces_program(), |offline| offline.accepts_changes) {
             self.confirming.accepted = self.confirming.accepted.max(slot);
         }
-        let pending = Pending { fate, ungiven: Some((work, rules)), report: None, result: None, stuck: None };
+        let pending = Pending { fate, ungiven: Some(work), report: None, result: None, stuck: None };
         self.confirming.pending.insert(slot, pending);
     }
 
@@ -174,7 +177,7 @@ impl Replica {
             return self.end_slot(slot, report);
         };
         if matches!(pending.fate, Fate::Open | Fate::Confirmed(_)) {
-            let (end, Report { outcomes, late, results }) = (end.unwrap_or_default(), &report);
+            let (end, Report { outcomes, late, results, .. }) = (end.unwrap_or_default(), &report);
             let parts = (executing.history, outcomes, late, results, end.changes);
             pending.result = Some((Digest::of_value("SMRCLOUD-SLOT-RESULT-V1", &parts), end));
         }
@@ -209,8 +212,8 @@ impl Replica {
             running.for_each(|member| member.state = MemberState::Carried);
             pending.fate = Fate::Aborted;
             self.finishing.note_aborted(*slot);
-            if let Some((work, rules)) = &mut pending.ungiven {
-                starting::make_idle(work, rules);
+            if let Some(work) = &mut pending.ungiven {
+                starting::make_idle(work);
                 pending.fate = Fate::Idle;
             }
         }
@@ -236,7 +239,7 @@ impl Replica {
         }
         let useful = self.confirming.pending.values_mut().take_while(|pending| pending.fate != Fate::Aborted);
         let ungiven = useful.filter_map(|pending| pending.ungiven.take());
-        self.effects.extend(ungiven.map(|(work, rules)| Effect::Execute(work, rules)));
+        self.effects.extend(ungiven.map(Effect::Execute));
         self.verify_results();
         self.end_decided();
         if self.has_own_state() {

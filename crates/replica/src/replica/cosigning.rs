@@ -54,7 +54,7 @@ impl Replica {
             return Some(PeerMessage::Cosigned { slot, digest, signature, share });
         }
         let agrees = PeerMessage::Agrees { statement, digest };
-        Some(share.map_or(agrees, |share| self.share_message(statement, digest, share)))
+        Some(share.map_or(agrees, |share| PeerMessage::ShareOn { statement, digest, share }))
     }
 
     /// Signs a block on first use. Only a block on which this replica agrees has passed the checks of
@@ -114,7 +114,7 @@ impl Replica {
         for (signer, signature) in candidates {
             let Some(key) = keys.of(signer) else { continue };
             let claim = Claim { key, statement, signature };
-            if own_key == Some((signer, key)) || self.local.verifier.verify_certificate(&[claim]) {
+            if own_key == Some((signer, key)) || self.local.verifier.verify_all(&[claim]) {
                 valid.push((signer, signature));
             } else {
                 self.on_bad_signature(slot, signer, keys);

@@ -9,7 +9,6 @@ use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
 use crate::interface::message::PeerMessage;
-use crate::parameters::version::Version;
 use crate::replies::demand::DEMAND_SLOTS;
 use crate::replies::{Block, Statement};
 use crate::state::sessions::Key;
@@ -103,9 +102,7 @@ impl Replica {
     /// A repeat in the log puts the outcome that the session has stored into a new block.
     pub(super) fn is_past_proving(&self, slot: Slot) -> bool {
         let is_overdue = self.periods_awaited(slot) >= PERIODS_UNTIL_LOG;
-        self.system.version >= Version::V0_4_0
-            && (slot <= self.system.resharing.since || is_overdue)
-            && !self.cases.holds_back(slot)
+        (slot <= self.system.resharing.since || is_overdue) && !self.replaying.holds_back(slot)
     }
 
     /// Gives up a reply whose keys are erased and whose proof has not come. If the session has dropped the

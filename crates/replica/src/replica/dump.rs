@@ -18,13 +18,14 @@ pub struct Dump {
 }
 
 impl Replica {
-    /// The newest certified state, and the decisions above it. `None` if this replica has neither.
+    /// The newest certified state, and the decisions above it. `None` if this replica has neither, or if no
+    /// certificate covers the state below its decisions.
     pub fn dump(&self) -> Option<Dump> {
         let checkpoint = self.checkpoints.offer(Slot(0), None);
         let slots = self.admitted.iter().chain(&self.decided);
         let mut records: Vec<Record> =
             slots.filter_map(|(slot, batch)| self.engine.decision(*slot, batch.clone())).collect();
-        if checkpoint.is_none() && records.is_empty() {
+        if self.is_converted() || (checkpoint.is_none() && records.is_empty()) {
             return None;
         }
         // Clients may have answers up to this slot, so the rescue must leave out no command there.

@@ -53,7 +53,7 @@ impl Replica {
         let digest = self.statement_digest(statement);
         let share = |digest| Some((digest, self.shares.of(statement, self.local.me, digest)?));
         match digest.and_then(share) {
-            Some((digest, share)) => self.broadcast(self.share_message(statement, digest, share)),
+            Some((digest, share)) => self.broadcast(PeerMessage::ShareOn { statement, digest, share }),
             None => self.sign(statement),
         }
         self.broadcast(PeerMessage::ShareQuery { statement });

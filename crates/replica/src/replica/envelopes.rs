@@ -20,8 +20,7 @@ use smr_wire::{ClientId, Outcome, Refusal, Timestamp, encode};
 
 use super::Replica;
 use super::execution::Commands;
-use crate::parameters::version::Version;
-use crate::replies::{Copies, Member, MemberState, Questions};
+use crate::replies::{Member, MemberState, Questions};
 use crate::state::idempotency::{Finding, Keyed, Resolution, Share};
 use crate::state::import::granted;
 use crate::state::rights::Right;
@@ -54,11 +53,6 @@ enum Cause {
 }
 
 impl Replica {
-    /// The envelope in a command, if the service knows envelopes.
-    pub(super) fn envelope_in(&self, command: &[u8]) -> Option<Sealed> {
-        Sealed::of(command).filter(|_| self.system.version >= Version::V0_4_0)
-    }
-
     /// `None` if the envelope has become an [`Unexecuted`].
     #[inline(never)]
     pub(super) fn judge_envelope(
@@ -224,7 +218,7 @@ impl Replica {
     pub(super) fn read_of(&self, client: ClientId, bytes: &[u8]) -> Option<Result<HostCommand, Outcome>> {
         let Some(sealed) = Sealed::of(bytes) else { return Some(Ok(self.host_command(client, None, bytes))) };
         let (envelope, now) = (&sealed.envelope, self.clock.max(self.system.time));
-        let command = envelope.plain_read().filter(|_| self.system.version >= Version::V0_4_0)?;
+        let command = envelope.plain_read()?;
         let checked = self.check_envelope(client, (&sealed, envelope.digest()), now);
         let visitor = checked.and_then(|()| Ok(self.system.web.visitor(envelope.sender, now)?));
         Some(visitor.map(|visitor| self.host_command(client, visitor, command)))
@@ -250,7 +244,6 @@ impl Replica {
         now: Timestamp,
         envelopes: Vec<Unexecuted>,
         members: &mut Vec<Member>,
-        copies: &mut Copies,
     ) -> Questions {
         let ran = members.iter().enumerate().filter(|(_, member)| member.ran.is_some());
         let running = &mut self.system.web.running;
@@ -259,16 +252,15 @@ impl Replica {
             .collect();
         let mut room = ReplyRoom::new(self.config.slot_reply_bytes_max.into());
         for Unexecuted { key: key @ (client, about), question, cause } in envelopes {
-            let (outcome, original) = match cause {
+            let outcome = match cause {
                 Cause::Resent if self.system.parked.contains(&key) => continue,
-                Cause::Resent => (Outcome::Refused(Refusal::Stale), None),
-                Cause::Ended(outcome) => (outcome, None),
-                Cause::ShareFull => (Reason::Limit.because(SHARE_FULL).into(), None),
+                Cause::Resent => Outcome::Refused(Refusal::Stale),
+                Cause::Ended(outcome) => outcome,
+                Cause::ShareFull => Reason::Limit.because(SHARE_FULL).into(),
                 Cause::Keyed(keyed, finding) => self.repeat_of(&keyed, finding, now),
             };
             let index = members.len();
             let crowded_out = room.take_in(index, bytes_of(&outcome));
-            copies.extend(original.map(|original| (index, original)));
             questions.insert(index, question);
             members.push(Member { client, about, state: MemberState::Ended(outcome), ran: None });
             for index in crowded_out {
@@ -278,20 +270,19 @@ impl Replica {
         questions
     }
 
-    /// The outcome for a key that is taken, and the command whose outcome it copies.
-    fn repeat_of(&mut self, keyed: &Keyed, finding: Finding, now: Timestamp) -> (Outcome, Option<CommandId>) {
+    /// The outcome for a key that is taken.
+    fn repeat_of(&mut self, keyed: &Keyed, finding: Finding, now: Timestamp) -> Outcome {
         let keys = &mut self.system.idempotency;
         let denial = match (!keys.is_pending(finding)).then(|| keys.resolve(keyed, finding, now)) {
-            Some(Resolution::Copy { outcome: Outcome::Refused(_), .. }) => {
+            Some(Resolution::Copy(Outcome::Refused(_))) => {
                 Reason::Lost.because("the command has run, and its reply is no longer kept")
             }
-            Some(Resolution::Copy { of, outcome }) => return (outcome, Some(of)),
-            Some(Resolution::Refused(outcome)) => return (outcome, None),
+            Some(Resolution::Copy(outcome) | Resolution::Refused(outcome)) => return outcome,
             Some(Resolution::Joined { .. }) | None => {
                 Reason::Later.because("the command with this key still runs")
             }
         };
-        (denial.into(), None)
+        denial.into()
     }
 }
 

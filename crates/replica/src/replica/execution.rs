@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use smr_app::declared::decode;
+use smr_app::host::timers::TimerRules;
 use smr_app::reply_room::ReplyRoom;
-use smr_app::{
-    CommandFault, CommandOutcome, Deadlines, HostCommand, LateOutcome, Rulings, SlotRules, SlotWork,
-};
+use smr_app::{CommandFault, CommandOutcome, Deadlines, HostCommand, LateOutcome, SlotRules, SlotWork};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
 use smr_crypto::Digest;
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TRY_LATER, TimedCommand};
+use smr_wire::web::Sealed;
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};
 
 use super::confirming::{Admitted, Report};
@@ -21,14 +21,11 @@ use super::pushes::take_pushes;
 use super::{Executing, Replica};
 use crate::interface::effect::Observation;
 use crate::orders::Order;
-use crate::parameters::version::Version;
 use crate::replies::{Block, Member, MemberState};
 use crate::state::confirmation::{Stop, Work};
 use crate::state::rights::Right;
 use crate::state::sessions::Key;
 use crate::state::sessions::{Opening, Verdict, bytes_of, fresh_id};
-use crate::state::settling::{Settled, fault_text};
-use crate::state::staging::Cancellation;
 use crate::state::system::Applied;
 
 const RELAY_SESSIONS_MAX: u32 = 128;
@@ -55,12 +52,12 @@ impl Replica {
         self.conclude_before(slot);
         let is_idle = self.ends_pause(batch);
         self.system.begin_slot(slot, &batch.digest(), batch.time());
-        let has_commands = has_commands(batch, self.system.version);
+        let has_commands = has_commands(batch);
         let has_tasks = has_commands || was_staged || !self.system.confirmation.is_idle();
         if has_commands {
             self.system.programs.note_command(slot);
         }
-        let (mut members, mut commands, mut settled) = (Vec::new(), Commands::default(), Vec::new());
+        let (mut members, mut commands) = (Vec::new(), Commands::default());
         // Slots up to a barrier may be empty. So each acts as a fill marker: no scheduler round may wait for
         // more commands.
         let (mut fill, mut timers) = (self.system.configurations.barrier().is_some(), false);
@@ -89,7 +86,6 @@ impl Replica {
                     let rules = Rules { group: &self.local.group, config, verifier: &self.local.verifier };
                     let applied = self.system.apply(*author, payload, &self.genesis, &rules);
                     match applied.or_else(|| Order::read(payload)?.apply(&mut self.system, &self.genesis)) {
-                        Some(Applied::Timers) => timers = !is_reserved,
                         Some(Applied::TimerBudget(more)) => {
                             (timers, budget) = (!is_reserved, budget.saturating_add(more));
                         }
@@ -98,7 +94,6 @@ impl Replica {
                         Some(Applied::SetTime { earliest }) => {
                             self.set_time_back(batch.time().max(earliest), &mut commands);
                         }
-                        Some(Applied::Settled(decisions)) => settled.extend(decisions),
                         Some(Applied::Checkpoint) => {
                             is_ordered = true;
                             if let Some(Order::Reversal(reversal)) = Order::read(payload) {
@@ -117,10 +112,7 @@ impl Replica {
                 }
             }
         }
-        if was_switching && !settled.is_empty() {
-            // Only the current host can apply corrections.
-            self.system.staging.cancel(Cancellation::Interrupted);
-        } else if was_switching {
+        if was_switching {
             self.system.confirmation.hold_tasks();
         }
         // A third program is barred from these slots, so it must begin with a later checkpoint.
@@ -139,42 +131,36 @@ impl Replica {
         }
         let (time, seed) = (self.system.time, self.system.history);
         let Commands { commands, deadlines, readers, over_limit, lookups, .. } = commands;
-        if self.system.version >= Version::V0_3_0 {
-            self.system.commands += commands.len() as u64;
-        }
+        self.system.commands += commands.len() as u64;
         is_ordered |= self.lacks_room_for_keys(&lookups);
-        let deadlines = (self.system.version >= Version::V0_2_0).then_some(deadlines);
-        let corrections = settled.iter().flat_map(Settled::corrections).cloned().collect();
-        let mut rules = SlotRules::of(self.system.version.behaviour());
-        (rules.over_limit, rules.begins_release, rules.reverses) = (over_limit, begins_release, reverses);
-        rules.is_replay = self.replaying.witness.commands(slot, &seed).is_some();
-        if self.system.version >= Version::V0_4_0 {
-            timers |= !changes.is_empty();
-            (rules.timers.budget, rules.timers.changes) = (Some(budget), changes);
-            rules.timers.is_state_full = self.system.size.exceeds(&self.config);
-        }
-        let rulings = Rulings { stops: self.cases.stops(slot), corrections, deadlines, readers };
-        // The next checkpoint shows whether the states are equal again.
-        let is_corrected = settled.iter().any(Settled::changes_state);
-        let work = SlotWork { slot, time, seed, commands, timers, fill, rulings };
-        let mut admitted = Admitted { work, rules, members, stops: Vec::new() };
-        if self.supervises() || (admitted.rules.reverses.is_some() && self.system.version >= Version::V0_4_0)
-        {
+        timers |= !changes.is_empty();
+        let rules = SlotRules {
+            stops: self.confirming.stops(slot),
+            deadlines,
+            readers,
+            over_limit,
+            is_replay: self.replaying.witness.commands(slot, &seed).is_some(),
+            begins_release,
+            reverses,
+            timers: TimerRules { budget, is_state_full: self.system.size.exceeds(&self.config), changes },
+            supervision: Default::default(),
+        };
+        let work = SlotWork { slot, time, seed, commands, timers, fill, rules };
+        let mut admitted = Admitted { work, members, stops: Vec::new() };
+        if self.supervises() || admitted.work.rules.reverses.is_some() {
             self.supervise(&mut admitted, self.is_last_with_room(slot));
         }
         if migrates {
             self.system.confirmation.push(Work::Release);
             self.note_tasks(slot.next());
         }
-        if admitted.rules.reverses.is_some() {
+        if admitted.work.rules.reverses.is_some() {
             (self.finishing.reversal, is_ordered) = (slot, true);
         }
-        if self.system.version >= Version::V0_4_0 {
-            self.on_timers_admitted(slot, &admitted.rules.timers);
-        }
+        self.on_timers_admitted(slot, &admitted.work.rules.timers);
         // A resting application ends the slot at once, and the archive then needs its batch.
         self.admitted.push_back((slot, batch.clone()));
-        self.begin_execution(admitted, batch.digest(), settled, lookups);
+        self.begin_execution(admitted, batch.digest(), lookups);
         let is_last = self.system.configurations.barrier().is_some_and(|barrier| barrier.requests == slot);
         let ends_configuration = self.system.end_configuration(slot, &self.genesis);
         self.since_checkpoint += batch.bytes() as u64;
@@ -183,18 +169,13 @@ impl Replica {
             || self.since_checkpoint >= config.checkpoint_bytes;
         // Members erase their earlier keys once this state is on disk.
         let is_reshared = self.system.resharing.since == slot;
-        let is_due = ends_configuration || is_last || is_due || is_corrected || is_ordered || is_reshared;
+        let is_due = ends_configuration || is_last || is_due || is_ordered || is_reshared;
         // Like an open slot, a switch delays the checkpoint for as long as the log has room.
         let waits = self.system.staging.switches_after().is_some()
             && !ends_configuration
             && !self.is_last_with_room(slot);
         if !waits && self.system.confirmation.takes_checkpoint(is_due) {
             self.begin_checkpoint(slot);
-        }
-        if self.cases.are_urgent() {
-            // Execution waits for the log, so the log must not wait for execution. Barriers are safe, because
-            // the slot was admitted.
-            self.inbox.push_back(EngineEvent::Executed(slot));
         }
         self.continue_finishing();
     }
@@ -203,7 +184,6 @@ impl Replica {
     fn set_time_back(&mut self, to: Timestamp, commands: &mut Commands) {
         if self.system.set_time_back(to) {
             commands.deadlines.values_mut().for_each(|deadline| *deadline = to);
-            self.cases.position.now = self.decided.iter().map(|(_, batch)| batch.time()).fold(to, Ord::max);
         }
     }
 
@@ -213,30 +193,12 @@ impl Replica {
             || slot.since(self.system.size.slot()) >= self.config.consensus.log_slots_max
     }
 
-    pub(super) fn begin_execution(
-        &mut self,
-        admitted: Admitted,
-        batch: Digest,
-        settled: Vec<Settled>,
-        lookups: Lookups,
-    ) {
-        let Admitted { work, rules, members, stops } = admitted;
-        let (history, time, version) = (work.seed, self.system.steady_time(), self.system.version);
-        self.executing.insert(
-            work.slot,
-            Executing {
-                batch,
-                members,
-                history,
-                settled,
-                stops,
-                time,
-                agreed_time: work.time,
-                lookups,
-                version,
-            },
-        );
-        self.execute(work, rules);
+    pub(super) fn begin_execution(&mut self, admitted: Admitted, batch: Digest, lookups: Lookups) {
+        let Admitted { work, members, stops } = admitted;
+        let (history, time, agreed_time) = (work.seed, self.system.steady_time(), work.time);
+        self.executing
+            .insert(work.slot, Executing { batch, members, history, stops, time, agreed_time, lookups });
+        self.execute(work);
     }
 
     /// Checks each command of a request. These checks are the decisive ones, since a faulty primary can put
@@ -260,7 +222,7 @@ impl Replica {
                 members.push(Member { client, about: CommandId::opening(*nonce), state, ran: None });
             }
             Call::Open { nonce, window } => {
-                let fresh = fresh_id(self.system.place(), &self.system.history, index);
+                let fresh = fresh_id(slot, &self.system.history, index);
                 let opening = Opening { nonce: *nonce, window: *window, fresh };
                 let place = self.system.place();
                 let mut config = self.config.clone();
@@ -280,15 +242,11 @@ impl Replica {
                     members.extend(state.map(|state| Member { client, about, state, ran: None }));
                 }
             }
-            Call::TimedCommands { session, commands: asked, .. }
-                if self.system.version >= Version::V0_2_0 =>
-            {
+            Call::TimedCommands { session, commands: asked, .. } => {
                 for timed @ TimedCommand { command, deadline_ms } in asked {
                     let about = CommandId { session: *session, number: command.number };
                     // A public gateway has no keys of its own, so such a command of it expires.
-                    if let Some(keyed) = timed.keyed().filter(|_| !self.is_relay(client))
-                        && self.system.version >= Version::V0_3_0
-                    {
+                    if let Some(keyed) = timed.keyed().filter(|_| !self.is_relay(client)) {
                         let state = self.judge_keyed(client, about, keyed, commands);
                         members.extend(state.map(|state| Member { client, about, state, ran: None }));
                         continue;
@@ -298,11 +256,7 @@ impl Replica {
                     members.extend(state.map(|state| Member { client, about, state, ran: None }));
                 }
             }
-            Call::Close { session } if self.system.version >= Version::V0_2_0 => {
-                self.system.sessions.close(client, *session, slot);
-            }
-            // Release 0.1.0 cannot read these calls, so they have no effect under its version.
-            Call::Close { .. } | Call::TimedCommands { .. } => {}
+            Call::Close { session } => self.system.sessions.close(client, *session, slot),
         }
     }
 
@@ -313,7 +267,7 @@ impl Replica {
         deadline: Option<Timestamp>,
         commands: &mut Commands,
     ) -> Option<MemberState> {
-        match self.envelope_in(bytes) {
+        match Sealed::of(bytes) {
             Some(sealed) => self.judge_envelope(key, &sealed, deadline, commands),
             None => Some(self.judge(key.0, key.1, bytes, deadline, commands)),
         }
@@ -370,13 +324,11 @@ impl Replica {
         match applied {
             Applied::CeremonyProgressed
             | Applied::Fill
-            | Applied::Timers
             | Applied::TimerBudget(_)
             | Applied::TimerLag
             | Applied::TimerChange(_)
             | Applied::SetTime { .. }
             | Applied::Rights
-            | Applied::Settled(_)
             | Applied::Confirmed(_)
             | Applied::Aborted
             | Applied::Checkpoint => {}
@@ -385,11 +337,6 @@ impl Replica {
                 self.advance_keys();
             }
             Applied::NextKey => self.offer_orders(),
-            // Under a version that this program does not follow, its state would differ from the others'.
-            Applied::Upgraded(version) => match version.followed() {
-                Ok(version) => self.report(Observation::Upgraded(version)),
-                Err(outdated) => self.halt(outdated.into()),
-            },
             Applied::Released => self.report(Observation::Released(self.system.slot.next())),
             Applied::ReplyKey => self.certify_reply_keys(),
             Applied::EndpointsRenewed => self.certify_endpoints(),
@@ -411,32 +358,29 @@ impl Replica {
     }
 
     /// Applies the final outcomes of `slot`, and closes its block of replies.
-    pub(super) fn end_slot(&mut self, slot: Slot, Report { outcomes, mut late, results }: Report) {
-        let Executing {
-            batch, members, history, settled, stops, time, agreed_time, lookups, version, ..
-        } = self.executing.remove(&slot).expect("a slot ends once");
+    pub(super) fn end_slot(&mut self, slot: Slot, Report { outcomes, mut late, results, words }: Report) {
+        let Executing { batch, members, history, stops, time, agreed_time, lookups } =
+            self.executing.remove(&slot).expect("a slot ends once");
         assert!(slot == self.executed.next(), "slot {slot} executed after {}", self.executed);
         self.executed = slot;
         self.subscribers.note_exposed(&late);
         let pushes = take_pushes(&mut late);
-        let mut members = self.end_members(slot, version, members, outcomes, late, &stops);
+        let mut members = self.end_members(slot, members, outcomes, late, &stops);
         self.excuse_waits(&mut members);
-        let mut copies = self.end_keys(time, lookups.keys, &mut members);
-        let questions = self.end_envelopes(time, lookups.envelopes, &mut members, &mut copies);
+        self.end_keys(time, lookups.keys, &mut members);
+        let questions = self.end_envelopes(time, lookups.envelopes, &mut members);
         self.system.sessions.end_slot(slot);
         if !members.is_empty() {
             self.finishing.note_command(slot);
         }
         members.extend(pushes);
-        let block = Block::close(members, questions).with(copies);
+        let block = Block::close(members, questions);
         self.system.end_slot(slot, &batch, &block.root());
-        self.witness_slot(slot, &history, &results);
+        self.witness_slot(slot, &history, &results, &words);
         self.archive_slot(slot, agreed_time, history, &results);
         self.close_block(slot, block);
-        self.end_cases(settled, history);
-        // Peers would open a case, and its verdict would void the digests.
         if !self.replaying.differs() && !self.confirms() {
-            self.note_results(slot, results);
+            self.comparing.note(slot, &results);
         }
         self.erase_shares();
         self.watch_limit();
@@ -448,14 +392,13 @@ impl Replica {
     fn end_members(
         &mut self,
         slot: Slot,
-        version: Version,
         members: Vec<Member>,
         outcomes: Vec<Option<CommandOutcome>>,
         late: Vec<LateOutcome>,
         stops: &[Stop],
     ) -> Vec<Member> {
         let waits: Vec<bool> = outcomes.iter().map(Option::is_none).collect();
-        let mut own = outcomes.into_iter().flatten().map(|outcome| outcome_of(outcome, version));
+        let mut own = outcomes.into_iter().flatten().map(outcome_of);
         let mut woken = Vec::new();
         for late in late {
             let (client, about) = self.key_of(slot, &members, &late);
@@ -467,10 +410,10 @@ impl Replica {
                     Outcome::Fault(stop.why.clone())
                 }
                 // It was allowed when it began to wait.
-                (_, CommandOutcome::Fault(CommandFault::ReadsOnly)) if version >= Version::V0_4_0 => {
+                (_, CommandOutcome::Fault(CommandFault::ReadsOnly)) => {
                     Outcome::Fault(format!("{TRY_LATER}its verb was paused while it waited"))
                 }
-                (_, outcome) => outcome_of(outcome, version),
+                (_, outcome) => outcome_of(outcome),
             };
             self.system.sessions.ended(about.session, about.number, &outcome, &self.config);
             let ran = Some((late.slot, late.position));
@@ -585,11 +528,21 @@ impl Commands {
     }
 }
 
-pub(super) fn outcome_of(outcome: CommandOutcome, version: Version) -> Outcome {
+pub(super) fn outcome_of(outcome: CommandOutcome) -> Outcome {
     match outcome {
-        CommandOutcome::Answer(bytes) if version < Version::V0_3_0 => Outcome::Answer(bytes),
         CommandOutcome::Answer(bytes) => decode(bytes).map_or_else(Outcome::Fault, Outcome::Answer),
-        CommandOutcome::Fault(fault) => Outcome::Fault(fault_text(fault, version)),
+        CommandOutcome::Fault(fault) => Outcome::Fault(fault_text(fault)),
+    }
+}
+
+/// The text that the client of a command gets for `fault`. It is part of the replicated result.
+fn fault_text(fault: CommandFault) -> String {
+    match fault {
+        CommandFault::ReadsDiffering => format!(
+            "{fault}. Take time and random values from ctx, or use uuid4 or randomUUID with deterministic = true; \
+             cryptographic sources always differ"
+        ),
+        _ => fault.to_string(),
     }
 }
 

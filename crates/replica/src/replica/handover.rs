@@ -196,9 +196,7 @@ impl Replica {
     pub(super) fn is_copy(&self, image: &Snapshot) -> bool {
         let (me, identity) = (self.local.me, self.secrets.identity.public());
         self.copied().is_some()
-            && image
-                .read(&self.genesis)
-                .is_ok_and(|(system, _)| !system.configurations.current().names(me, &identity))
+            && image.read().is_ok_and(|(system, _)| !system.configurations.current().names(me, &identity))
     }
 
     /// Keeps a state in memory and on disk, so that only its later changes are fetched and written.

@@ -9,8 +9,7 @@ use super::Replica;
 use super::envelopes::Unexecuted;
 use super::execution::Commands;
 use crate::parameters::config::IDLE_MS;
-use crate::parameters::version::Version;
-use crate::replies::{Copies, Member, MemberState};
+use crate::replies::{Member, MemberState};
 use crate::state::idempotency::{Finding, Keyed, Resolution};
 use crate::state::sessions::{Verdict, bytes_of};
 
@@ -41,7 +40,7 @@ impl Replica {
         commands: &mut Commands,
     ) -> Option<MemberState> {
         let is_listed = self.system.rights.of(client).is_some();
-        if header == KeyHeader::acknowledging() && self.system.version >= Version::V0_4_0 {
+        if header == KeyHeader::acknowledging() {
             let state = self.judge(client, about, bytes, Some(Timestamp(0)), commands);
             if matches!(state, MemberState::Expired) {
                 Acknowledgement::all_in(bytes).for_each(|it| self.system.idempotency.acknowledge(client, it));
@@ -83,23 +82,15 @@ impl Replica {
         commands.iter().filter_map(|timed| timed.keyed()).all(|(header, _)| {
             let finding =
                 self.system.idempotency.find(client, &header, self.system.steady_time(), &self.config);
-            self.system.version >= Version::V0_3_0
-                && header != KeyHeader::acknowledging()
-                && matches!(finding, Finding::Free | Finding::Full)
+            header != KeyHeader::acknowledging() && matches!(finding, Finding::Free | Finding::Full)
         })
     }
 
     /// Records the outcomes of the `members` of a slot with the steady time `now`. Adds the replies to its
     /// `lookups`, and to earlier ones that have joined these members.
-    pub(super) fn end_keys(
-        &mut self,
-        now: Timestamp,
-        mut lookups: Vec<Lookup>,
-        members: &mut Vec<Member>,
-    ) -> Copies {
-        let mut copies = Copies::new();
+    pub(super) fn end_keys(&mut self, now: Timestamp, mut lookups: Vec<Lookup>, members: &mut Vec<Member>) {
         if lookups.is_empty() && !self.system.idempotency.has_attempts() {
-            return copies;
+            return;
         }
         let mut all = Vec::new();
         for member in members.iter().filter(|member| member.ran.is_some()) {
@@ -113,23 +104,20 @@ impl Replica {
         all.append(&mut lookups);
         let mut room = ReplyRoom::new(self.config.slot_reply_bytes_max.into());
         for lookup in all {
-            let Some((outcome, original)) = self.look_up(&lookup, now) else { continue };
+            let Some(outcome) = self.look_up(&lookup, now) else { continue };
             let ((client, about), index) = (lookup.keyed.id(), members.len());
             let crowded_out = room.take_in(index, bytes_of(&outcome));
-            copies.extend(original.map(|original| (index, original)));
             members.push(Member { client, about, state: MemberState::Ended(outcome), ran: None });
             for index in crowded_out {
                 members[index].state = MemberState::Ended(Outcome::Refused(Refusal::Stale));
             }
         }
-        copies
     }
 
-    /// The outcome of a lookup, and the command whose outcome it copies. `None` while that command waits.
+    /// The outcome of a lookup. `None` while the command with its key waits.
     ///
-    /// The session stores no copy, since a verdict corrects only the outcome of the command that has run. A
-    /// resent number reads the key again.
-    fn look_up(&mut self, lookup: &Lookup, now: Timestamp) -> Option<(Outcome, Option<CommandId>)> {
+    /// The session stores no copy. A resent number reads the key again.
+    fn look_up(&mut self, lookup: &Lookup, now: Timestamp) -> Option<Outcome> {
         let id @ (client, CommandId { session, number }) = lookup.keyed.id();
         let stale = Outcome::Refused(Refusal::Stale);
         if lookup.is_resent {
@@ -138,21 +126,21 @@ impl Replica {
             }
             let stored = self.system.sessions.outcome(session, number);
             if stored != stale {
-                return Some((stored, None));
+                return Some(stored);
             }
         }
         match self.system.idempotency.resolve(&lookup.keyed, lookup.finding, now) {
-            Resolution::Copy { of, outcome } => Some((outcome, Some(of))),
+            Resolution::Copy(outcome) => Some(outcome),
             Resolution::Joined { displaced } => {
                 self.forget(displaced.map(|about| (client, about)).as_slice());
                 self.report_parked(id);
                 None
             }
             // This number may have run while it held the key.
-            Resolution::Refused(_) if lookup.is_resent => Some((stale, None)),
+            Resolution::Refused(_) if lookup.is_resent => Some(stale),
             Resolution::Refused(outcome) => {
                 self.system.sessions.ended(session, number, &outcome, &self.config);
-                Some((outcome, None))
+                Some(outcome)
             }
         }
     }

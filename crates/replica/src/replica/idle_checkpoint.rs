@@ -13,7 +13,6 @@ use smr_wire::Slot;
 use super::Replica;
 use super::program_end::has_commands;
 use crate::parameters::config::IDLE_MS;
-use crate::parameters::version::Version;
 use crate::state::system::SystemCommand;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,9 +26,7 @@ pub(super) struct Idling {
 impl Replica {
     /// Whether a checkpoint follows `batch`, the next one to be admitted, because the service was idle.
     pub(super) fn ends_pause(&self, batch: &Batch) -> bool {
-        batch.time().since(self.system.time) >= IDLE_MS
-            && self.would_replay()
-            && !has_commands(batch, self.system.version)
+        batch.time().since(self.system.time) >= IDLE_MS && self.would_replay() && !has_commands(batch)
     }
 
     /// Ends a period. Periods measure the pause, because the clock of this machine may be ahead of the agreed
@@ -48,7 +45,6 @@ impl Replica {
     /// Whether a restart would execute a command again. The state counts commands from the first release on.
     fn would_replay(&self) -> bool {
         let programs = &self.system.programs;
-        let is_counted = self.system.version >= Version::V0_3_0 && programs.last().is_some();
-        self.genesis.durable && is_counted && programs.rests_after().is_none()
+        self.genesis.durable && programs.last().is_some() && programs.rests_after().is_none()
     }
 }

@@ -10,7 +10,6 @@ use smr_wire::{Epoch, ReplicaId, Slot};
 
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
-use crate::parameters::version::Version;
 use crate::replies::{Block, Statement};
 use crate::state::reply_keys;
 
@@ -154,13 +153,11 @@ impl Replica {
     /// Erases the shares that this replica no longer needs, after it has executed a slot. First it signs the
     /// blocks that may lack a share, because that is impossible afterwards.
     pub(super) fn erase_shares(&mut self) {
-        // A command that is being settled holds back signatures, and may lead to other replies.
-        if !self.keys.has_old(self.executed) || self.cases.are_urgent() || self.executes_again() {
+        if !self.keys.has_old(self.executed) || self.executes_again() {
             return;
         }
         let slots: Vec<Slot> = self.blocks.slots().filter(|slot| self.may_lack_share(*slot)).collect();
-        let limit = if self.system.version < Version::V0_4_0 { slots.len() } else { LAST_SIGNATURES_MAX };
-        for slot in &slots[slots.len().saturating_sub(limit)..] {
+        for slot in &slots[slots.len().saturating_sub(LAST_SIGNATURES_MAX)..] {
             self.sign(Statement::Block(*slot));
         }
         self.keys.erase(self.executed);
@@ -171,8 +168,7 @@ impl Replica {
         // Of the last blocks, a share may still prove bad.
         let is_recent = slot > self.executed.minus(BLOCKS_IN_DOUBT);
         let mut members = self.blocks.get(slot).into_iter().flat_map(Block::members);
-        let is_only_copy = self.system.version < Version::V0_4_0
-            || members.any(|member| self.system.sessions.lacks_outcome(member.about));
+        let is_only_copy = members.any(|member| self.system.sessions.lacks_outcome(member.about));
         !self.shares.has(Statement::Block(slot), self.local.me)
             && (is_recent || (is_only_copy && !self.has_shares(slot)))
     }

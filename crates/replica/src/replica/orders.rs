@@ -115,7 +115,7 @@ impl Replica {
             {
                 false
             }
-            _ => self.system.version >= order.kind().since(),
+            _ => true,
         }
     }
 }
@@ -129,14 +129,13 @@ mod tests {
     use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
     use super::*;
-    use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
-    use crate::parameters::version::Version;
+    use crate::common::{ADMINISTRATOR, genesis, key, secrets};
     use crate::state::confirmation::{Interrupted, Work};
     use crate::state::rights::Rights;
-    use crate::{Interruption, NewAdministrator, NewRights, Reversal, Upgrade};
+    use crate::{Interruption, NewAdministrator, NewRights, PurgeOrder, Reversal};
 
-    fn replica(version: Version) -> Replica {
-        let genesis = Arc::new(genesis_at(version, ProtocolName::Pbft, 1));
+    fn replica() -> Replica {
+        let genesis = Arc::new(genesis(ProtocolName::Pbft, 1));
         Replica::new(genesis, ReplicaId(1), secrets(1), key(21).public(), Arc::new(Verifier::new(8)))
     }
 
@@ -158,15 +157,16 @@ mod tests {
     }
 
     #[test]
-    fn the_last_signed_order_of_each_kind_is_offered_from_its_version_on_until_it_is_obsolete() {
-        let mut replica = replica(Version::V0_1_0);
-        let upgrade = Order::from(Upgrade::sign(&key(ADMINISTRATOR), replica.service, Version::LATEST));
+    fn the_last_signed_order_of_each_kind_is_offered_until_it_is_obsolete() {
+        let mut replica = replica();
+        let purge = Order::from(PurgeOrder::sign(&key(ADMINISTRATOR), replica.service, 1));
         for (by, number) in [(ADMINISTRATOR, 1), (ADMINISTRATOR, 3), (ADMINISTRATOR, 2), (1, 4)] {
             replica.on_order(rights(&replica, by, number));
         }
-        replica.on_order(upgrade.clone());
-        for order in [upgrade, rights(&replica, ADMINISTRATOR, 3)] {
-            assert_eq!([offered(&mut replica), offered(&mut replica)], [[order.clone()], [order.clone()]]);
+        replica.on_order(purge.clone());
+        let orders = [rights(&replica, ADMINISTRATOR, 3), purge];
+        for (done, order) in orders.iter().enumerate() {
+            assert_eq!([offered(&mut replica), offered(&mut replica)], [&orders[done..]; 2]);
             assert!(order.apply(&mut replica.system, &replica.genesis).is_some());
         }
         assert!(offered(&mut replica).is_empty() && replica.orders.is_empty());
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn an_interruption_that_is_not_repeated_is_dropped_and_a_running_reversal_is_not_offered_again() {
-        let (mut replica, signer) = (replica(Version::LATEST), key(ADMINISTRATOR));
+        let (mut replica, signer) = (replica(), key(ADMINISTRATOR));
         let reversal = Order::from(Reversal::sign(&signer, replica.service, Slot(8), "m".into()));
         replica
             .on_order(Interruption::sign(&signer, replica.service, Slot(8), Interrupted::AreRefused).into());
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn an_order_is_dropped_when_the_key_that_signed_it_is_replaced() {
-        let mut replica = replica(Version::LATEST);
+        let mut replica = replica();
         replica.on_order(rights(&replica, ADMINISTRATOR, 1));
         let rekey =
             NewAdministrator::sign(&key(ADMINISTRATOR), &key(60), replica.service, ConfigurationNumber(0));

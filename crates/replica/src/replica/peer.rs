@@ -14,9 +14,8 @@ impl Replica {
             _ if self.withholds_answer(&message) => {}
             // Only the partner in a planned replacement may send key shares. Reads need `Replica::classify`.
             PeerMessage::KeyShareQuery | PeerMessage::KeyShare(_) | PeerMessage::Reads(_) => {}
-            PeerMessage::Share { statement, share } => self.on_share(from, statement, None, share),
             PeerMessage::ShareOn { statement, digest, share } => {
-                self.on_share(from, statement, Some(digest), share);
+                self.on_share(from, statement, digest, share);
             }
             PeerMessage::Agrees { statement, digest } => {
                 if self.wants_share(statement) {
@@ -35,8 +34,7 @@ impl Replica {
             PeerMessage::ReadIndex { round, configuration, slot } => {
                 self.on_read_index(from, (round, configuration), slot);
             }
-            PeerMessage::Results { first, hashes } => self.on_results(from, first, &hashes),
-            PeerMessage::CommandResults { slot, hashes } => self.on_command_results(from, slot, &hashes),
+            PeerMessage::Results { first, hashes } => self.comparing.hear(from, first, &hashes),
             PeerMessage::HistoryQuery { first, digests } => self.on_history_query(from, first, &digests),
             PeerMessage::History { first, confirmed } => self.on_history(from, first, confirmed),
             PeerMessage::Admitted { configuration, slot, barrier } => {
@@ -87,14 +85,7 @@ impl Replica {
         }
     }
 
-    /// `digest` is unknown if the sender follows an earlier version.
-    fn on_share(
-        &mut self,
-        from: ReplicaId,
-        statement: Statement,
-        digest: Option<Digest>,
-        share: SignatureShare,
-    ) {
+    fn on_share(&mut self, from: ReplicaId, statement: Statement, digest: Digest, share: SignatureShare) {
         if self.wants_share(statement) {
             self.shares.add(statement, from, digest, share);
             self.on_agreed(statement);
@@ -112,7 +103,7 @@ impl Replica {
         if self.wants_share(statement) {
             self.shares.cosign(slot, from, digest, signature);
             if let Some(share) = share {
-                self.shares.add(statement, from, Some(digest), share);
+                self.shares.add(statement, from, digest, share);
             }
             self.on_agreed(statement);
         }

@@ -10,7 +10,6 @@ use super::Replica;
 use crate::interface::message::PeerMessage;
 use crate::interface::status::Phase;
 use crate::parameters::primary_choice::{Count, LoadReport, Service, Term};
-use crate::parameters::version::Version;
 
 impl Replica {
     pub(super) fn tick_primary_choice(&mut self) {
@@ -65,8 +64,7 @@ impl Replica {
 
     /// Whether this replica could take over. Only then does it report, and consent to a move.
     fn is_candidate(&self) -> bool {
-        self.system.version >= Version::V0_4_0
-            && self.config.primary_moves > 0
+        self.config.primary_moves > 0
             && Group::has_primary(&self.engine.name().profile())
             && !self.finishing.is_asked()
             && self.status().phase == Phase::Ready

@@ -7,8 +7,8 @@
 //!     a slot has a command       --> the replica ends, so that the right program is started
 //! ```
 
+use smr_app::SlotWork;
 use smr_app::state::Chunk;
-use smr_app::{SlotRules, SlotWork};
 use smr_consensus::batch::{Batch, EntryBody};
 use smr_crypto::Digest;
 use smr_wire::Slot;
@@ -129,10 +129,10 @@ impl Replica {
 
     /// Hands a slot to the application. A resting application skips it: the slot has no commands. If a
     /// release in the slot named this program, the application continues after it.
-    pub(super) fn execute(&mut self, work: SlotWork, rules: SlotRules) {
+    pub(super) fn execute(&mut self, work: SlotWork) {
         let slot = work.slot;
         if self.releasing.resting.is_none() {
-            return self.give(work, rules);
+            return self.give(work);
         }
         if self.other_program().is_none() && !self.swapping.is_due() {
             self.bring_up_to(slot);
@@ -155,7 +155,7 @@ impl Replica {
             |(_, batch)| {
                 self.system.confirmation.has_carried()
                     || self.system.staging.staged.is_some()
-                    || has_commands(batch, self.system.version)
+                    || has_commands(batch)
                     || self.reverses(batch)
             },
         )
@@ -186,7 +186,8 @@ impl Replica {
         }
         let (_, kept) = self.keeping.kept;
         match self.other_program() {
-            Some(other) if kept >= self.system.programs.checkpoint() => {
+            // The program of a converted state never runs again.
+            Some(other) if kept >= self.system.programs.checkpoint() && !self.is_converted() => {
                 self.effects.extend(self.follow(&self.system));
                 self.halt(Halt::OtherProgram(other));
             }
@@ -215,7 +216,7 @@ mod tests {
     use smr_wire::{Call, ReplicaId, Request, Timestamp};
 
     use super::*;
-    use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
+    use crate::common::{ADMINISTRATOR, genesis, key, secrets};
     use crate::interface::effect::{Event, Input, Timer};
     use crate::interface::message::{Message, PeerMessage};
     use crate::orders::reversal::Reversal;
@@ -224,7 +225,7 @@ mod tests {
     use crate::state::staging::{StageVote, tests::plan};
     use crate::state::system::SystemCommand;
     use crate::swap::StandbyReport;
-    use crate::{Interruption, Stage, Version};
+    use crate::{Interruption, Stage};
 
     const fn build(seed: u8) -> Digest {
         Digest([seed; 32])
@@ -232,11 +233,11 @@ mod tests {
 
     /// A replica with program 2 that has restored the state after slot 8. Program 1 executes from there on.
     fn resting() -> Replica {
-        restored(Version::LATEST, 2)
+        restored(2)
     }
 
-    fn restored(version: Version, program: u8) -> Replica {
-        let genesis = Arc::new(genesis_at(version, ProtocolName::Paxos, 1));
+    fn restored(program: u8) -> Replica {
+        let genesis = Arc::new(genesis(ProtocolName::Paxos, 1));
         let (incarnation, verifier) = (key(21).public(), Arc::new(Verifier::new(8)));
         let replica = Replica::new(genesis.clone(), ReplicaId(1), secrets(1), incarnation, verifier);
         let mut replica = replica.running(Running { program: build(program), right: Right::Released });
@@ -266,11 +267,11 @@ mod tests {
         replica.admit_decided();
         replica.continue_confirming();
         let of_application = |effect| match effect {
-            Effect::Execute(work, rules) if rules.reverses.as_deref() == Some("m") => {
+            Effect::Execute(work) if work.rules.reverses.as_deref() == Some("m") => {
                 Some(("reverses", work.slot.0))
             }
             Effect::Checkpoint { slot, .. } => Some(("checkpoint", slot.0)),
-            Effect::Execute(work, _) => Some(("executes", work.slot.0)),
+            Effect::Execute(work) => Some(("executes", work.slot.0)),
             Effect::Restore { slot, .. } => Some(("restores", slot.0)),
             _ => None,
         };
@@ -322,8 +323,8 @@ mod tests {
     }
 
     /// Program 2 in the first slot of its release, 11.
-    fn released(version: Version) -> Replica {
-        let mut replica = restored(version, 2);
+    fn released() -> Replica {
+        let mut replica = restored(2);
         assert!(decides(&mut replica, 9, None).is_empty());
         assert_eq!(replica.status().executed, Slot(9));
         let release = Order::from(release(&replica, 2, Begins::After(Slot(8))));
@@ -334,8 +335,7 @@ mod tests {
 
     #[test]
     fn a_program_executes_nothing_before_its_release_and_takes_commands_once_that_is_confirmed() {
-        assert!(!released(Version::V0_3_0).takes_no_commands());
-        let mut replica = released(Version::LATEST);
+        let mut replica = released();
         assert!(replica.status().unreleased && replica.takes_no_commands());
         orders(&mut replica, &[1], &confirm(11));
         assert!(!replica.status().unreleased && !replica.takes_no_commands());
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn a_checkpoint_waits_for_the_confirmation_of_a_release_but_not_for_a_final_slot() {
-        let mut replica = released(Version::LATEST);
+        let mut replica = released();
         replica.config.checkpoint_slots = 12;
         replica.on_executed(Slot(11), Report::default(), None);
         let shown = replica.effects.drain(..).find_map(|effect| match effect {
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn migrations_that_differ_cancel_their_release_and_carried_commands_wait_for_the_old_program() {
-        let mut replica = released(Version::LATEST);
+        let mut replica = released();
         replica.system.confirmation.push(command(&replica));
         assert_eq!(orders(&mut replica, &[0, 1], &differs(11)), [("restores", 12), ("checkpoint", 12)]);
         let programs = &replica.system.programs;
@@ -374,7 +374,7 @@ mod tests {
     fn a_confirmed_state_that_cannot_be_restored_after_an_abort_is_fetched() {
         // Without the state before the open slot, it executes the log again.
         for (chunks, slot) in [(vec![Chunk::new(b"state".to_vec())], 10), (Vec::new(), 0)] {
-            let mut replica = restored(Version::LATEST, 1);
+            let mut replica = restored(1);
             replica.config.confirm = 1;
             replica.confirming.note_restored(&chunks);
             replica.system.confirmation.push(command(&replica));
@@ -394,9 +394,8 @@ mod tests {
     fn only_the_named_program_reverses_migrations_and_a_checkpoint_follows() {
         let mut other = resting();
         assert!(reverse(&mut other).is_empty() && other.is_barred());
-        assert_eq!(reverse(&mut restored(Version::V0_3_0, 1)), [("reverses", 9), ("checkpoint", 9)]);
         for (entry, is_reversed) in [(confirm(9), true), (differs(9), false)] {
-            let mut named = restored(Version::LATEST, 1);
+            let mut named = restored(1);
             assert_eq!(reverse(&mut named), [("reverses", 9)]);
             orders(&mut named, &[0, 1], &entry);
             assert_eq!(named.system.programs.rests_after(), Some(Slot(10)));
@@ -410,9 +409,9 @@ mod tests {
             let order = Interruption::sign(&key(ADMINISTRATOR), replica.service, Slot(last), tasks);
             orders(replica, &[1], &Order::from(order)).iter().any(|(effect, _)| *effect == "checkpoint")
         };
-        assert!(!interrupt(&mut released(Version::LATEST), 8, Interrupted::AreRefused));
+        assert!(!interrupt(&mut released(), 8, Interrupted::AreRefused));
         let carried = |tasks| -> Vec<Work> {
-            let mut replica = restored(Version::LATEST, 1);
+            let mut replica = restored(1);
             replica.config.confirm = 1;
             replica.system.confirmation.push(command(&replica));
             replica.system.confirmation.push(Work::Timers { budget: 1, parked: Vec::new() });
@@ -427,7 +426,7 @@ mod tests {
 
     #[test]
     fn a_fetched_state_is_installed_though_a_configuration_with_another_scheduler_could_begin() {
-        let mut replica = restored(Version::LATEST, 1);
+        let mut replica = restored(1);
         replica.system.next_configuration(&replica.genesis);
         let end = replica.system.configurations.barrier().unwrap().slot;
         replica.system.configurations.end_slot(end);
@@ -441,7 +440,7 @@ mod tests {
 
     /// Program 1 after the order to stage program 2.
     fn staged() -> Replica {
-        let mut replica = restored(Version::LATEST, 1);
+        let mut replica = restored(1);
         replica.on_kept(Slot(8));
         let order = Stage::sign(
             &key(ADMINISTRATOR),

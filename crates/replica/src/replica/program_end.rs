@@ -23,7 +23,6 @@ use smr_wire::Slot;
 use super::Replica;
 use crate::orders::Order;
 use crate::orders::interruption::Interruption;
-use crate::parameters::version::Version;
 use crate::state::confirmation::Interrupted;
 use crate::state::programs::Begins;
 use crate::state::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
@@ -87,25 +86,19 @@ impl Finishing {
             Record::Reached(slot) => return self.note_cut(*slot),
             _ => return,
         };
-        if slot > self.commands && (has_commands(batch, Version::LATEST) || changes_program_or_state(batch)) {
+        if slot > self.commands && (has_commands(batch) || changes_program_or_state(batch)) {
             self.commands = slot;
         }
     }
 }
 
-/// Whether the application may execute or correct a command because of this batch.
-pub(super) fn has_commands(batch: &Batch, version: Version) -> bool {
+/// Whether the application may execute a command because of this batch.
+pub(super) fn has_commands(batch: &Batch) -> bool {
     batch.entries().iter().any(|entry| match entry.body() {
         EntryBody::Client(_) => true,
         EntryBody::System(entry) => match smr_wire::decode(&entry.payload, SYSTEM_COMMAND_BYTES_MAX).ok() {
-            Some(SystemCommand::Timers { .. } | SystemCommand::Report(_)) => true,
-            Some(SystemCommand::Overdue(_)) => version >= Version::V0_3_0,
-            Some(SystemCommand::TimerCredit { .. }) => version >= Version::V0_4_0,
-            Some(_) => false,
-            None => {
-                version >= Version::V0_4_0
-                    && matches!(Order::read(&entry.payload), Some(Order::Timers(_) | Order::SetTime(_)))
-            }
+            Some(command) => matches!(command, SystemCommand::TimerCredit { .. }),
+            None => matches!(Order::read(&entry.payload), Some(Order::Timers(_) | Order::SetTime(_))),
         },
     })
 }
@@ -180,7 +173,7 @@ impl Replica {
     /// has to cover.
     fn checkpoint_order(&self) -> Option<Order> {
         let last = self.system.programs.last_checkpoint();
-        let follows = self.system.version >= Version::V0_2_0 && self.on_demand.is_marked();
+        let follows = self.on_demand.is_marked();
         let mut orders = self.orders.iter().map(|pending| &pending.order);
         orders
             .find(|order| matches!(order, Order::Checkpoint(order) if follows && last == Some(order.last)))

@@ -63,9 +63,9 @@ impl Replica {
         }
     }
 
-    /// A checkpoint must not disturb a release, nor take the slots that reports need.
+    /// A checkpoint must not disturb a release, nor take the slots that confirmations need.
     pub(super) fn may_purge(&self) -> bool {
-        !(self.takes_no_commands() || self.cases.are_urgent() || self.reserves_next())
+        !(self.takes_no_commands() || self.reserves_next())
     }
 
     fn ask_for_step(&mut self) {

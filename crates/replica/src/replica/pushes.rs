@@ -145,14 +145,6 @@ impl Replica {
         }
     }
 
-    /// Empties the pushes of a block in which a command had different results, so that the replicas agree on
-    /// the block again. Subscribers read its events.
-    pub(super) fn void_pushes(&mut self, slot: Slot) {
-        let voided =
-            self.blocks.correct(slot, &(Push::CLIENT, Push::about(slot)), &Outcome::Answer(Vec::new()));
-        voided.into_iter().for_each(|slot| self.certify(slot));
-    }
-
     /// Forgets subscriptions that were not renewed, and blocks that are gone. Called every `repeat_ms`.
     pub(super) fn tick_subscribers(&mut self) {
         let Subscribers { all, unsent, .. } = &mut self.subscribers;

@@ -39,7 +39,6 @@ use self::tally::Own;
 use super::Replica;
 use crate::interface::effect::{Effect, ReadSource};
 use crate::interface::reads::{Asker, READ_BYTES_MAX};
-use crate::parameters::version::Version;
 use crate::replies::waiting::ConnectionId;
 use crate::state::sessions::Key;
 use crate::state::sessions::room::ACTIVE_MS;
@@ -125,7 +124,7 @@ impl Replica {
     fn has_read_index(&self) -> bool {
         let remembers = self.local.votes && self.halted.is_none() && !self.replaying.withholds_votes();
         let is_voter = remembers && !self.transition.fetches() && !self.is_at_the_end();
-        is_voter && self.system.version >= Version::V0_2_0 && self.engine.name() != ProtocolName::Solo
+        is_voter && self.engine.name() != ProtocolName::Solo
     }
 
     /// Whether the state of this replica may answer clients, and no later configuration can have begun with
@@ -138,7 +137,7 @@ impl Replica {
     }
 
     fn is_state_final(&self) -> bool {
-        self.draining.is_none() && !self.cases.holds_back(self.executed)
+        self.draining.is_none() && !self.replaying.holds_back(self.executed)
     }
 
     /// Does all that the step has made possible.
@@ -184,7 +183,7 @@ impl Replica {
         let is_unpaused = |command: HostCommand| !self.is_read_paused(&command, *source);
         let is_active = |session| match source {
             ReadSource::AtRest if is_stale(entry) => self.is_believed(),
-            ReadSource::AtRest => self.system.sessions.is_active(*client, session, until, &self.config),
+            ReadSource::AtRest => self.system.sessions.is_active(*client, session, until),
             // Any such read may be long, so none goes to the log for its session. Its client counts as idle.
             ReadSource::Snapshot => self.reads_snapshots() && self.system.sessions.has(*client, session),
         };

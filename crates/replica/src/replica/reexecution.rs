@@ -1,11 +1,11 @@
 //! Undoes commands where no later state is at hand than that of a checkpoint.
 
+use smr_consensus::EngineEvent;
 use smr_wire::Slot;
 
 use super::Replica;
 use super::stored_snapshots::Restoring;
 use crate::interface::effect::{Effect, Observation, WhichHost};
-use crate::parameters::version::Version;
 use crate::state::system::SystemState;
 
 impl Replica {
@@ -22,7 +22,6 @@ impl Replica {
         }
         self.turn += 1;
         self.draining = None;
-        self.cases.unvoted.clear();
         // A snapshot of confirmed slots stays. Its vote may still count, and a replay may give other bytes.
         if !self.confirms() {
             self.checkpoints.forget_images();
@@ -32,17 +31,11 @@ impl Replica {
         let slot = slot.unwrap_or(self.checkpoints.stable());
         let (slot, system, chunks) = match self.checkpoints.image(slot) {
             None => (Slot(0), SystemState::new(&self.genesis), self.initial.clone()),
-            Some(image) => match image.read(&self.genesis) {
+            Some(image) => match image.read() {
                 Ok((system, chunks)) => (slot, system, chunks),
                 Err(why) => return self.cannot_restore(why.to_string()),
             },
         };
-        // A result that differs between replicas may differ again, and its verdict is still to come.
-        if let Some(disputed) =
-            self.comparing.first_disputed(slot, &self.local.group).filter(|_| !self.replaying.differs())
-        {
-            self.retract(disputed..=self.executed);
-        }
         self.note_restored(&system, &chunks);
         self.restoring = Some(Restoring::Again { slot, system: Box::new(system) });
         self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
@@ -51,9 +44,7 @@ impl Replica {
     /// Continues after the new host has restored the state after `slot`.
     pub(super) fn install_again(&mut self, slot: Slot, mut system: SystemState) {
         // The state with which a configuration begins does not contain the statement about itself.
-        if system.version >= Version::V0_4_0 {
-            system.resharing.opening = self.system.resharing.opening;
-        }
+        system.resharing.opening = self.system.resharing.opening;
         self.system = system;
         self.executing.clear();
         self.confirming.begin_again();
@@ -65,8 +56,8 @@ impl Replica {
         if slot > self.checkpoints.stable() {
             self.send_away();
         }
-        self.comparing.begin_again(slot);
-        self.forget_slow();
+        self.comparing.begin_again();
+        self.inbox.push_back(EngineEvent::Hurry(false));
         let again = self.admitted.split_off(self.admitted.partition_point(|(admitted, _)| *admitted <= slot));
         again.into_iter().rev().for_each(|admitted| self.decided.push_front(admitted));
         self.report(Observation::ExecutesAgain(slot));

@@ -3,7 +3,7 @@
 //! ```text
 //!   start --> replay: the ordering waits, and each slot is compared
 //!     all are equal --> the ordering starts
-//!     one differs   --> silent: no reply, vote or report from that slot on
+//!     one differs   --> silent: no reply or vote from that slot on
 //!       peers confirm the stored digests, and certify a state at or above the slot --> it is fetched
 //!       AcceptReplay --> the stored digests are retracted
 //! ```
@@ -12,22 +12,19 @@
 //! not vote before its replay is through, or while it differs: the two would be a quorum that answers from
 //! the changed history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use smr_app::WhichCommand;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::record::Results;
 use smr_consensus::{EngineEvent, Record, Written};
 use smr_crypto::Digest;
-use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;
-use crate::interface::effect::{Effect, Observation};
+use crate::interface::effect::Observation;
 use crate::interface::message::PeerMessage;
 use crate::interface::status::Flaw;
-use crate::parameters::version::Version;
 use crate::state::programs::Right;
 use crate::witness::{Accepted, Difference, DifferenceKind, Witness, abridged};
 
@@ -43,6 +40,10 @@ pub(super) struct Replaying {
     /// Periods since the application began to starve, until it ends a slot.
     starving: Option<u8>,
     differing: Option<Differing>,
+    /// The slot from which a replay that differs holds back all signatures.
+    held_from: Option<Slot>,
+    /// The slots of snapshots whose votes it holds back.
+    unvoted: BTreeSet<Slot>,
 }
 
 #[derive(Clone, Debug)]
@@ -77,6 +78,18 @@ impl Replaying {
     /// Whether the replay is under way or differs, so that the replica must not be part of a quorum.
     pub(super) fn withholds_votes(&self) -> bool {
         self.is_under_way() || self.differs()
+    }
+
+    /// Whether the replies of `slot` may rest on a replay that differs.
+    pub(super) fn holds_back(&self, slot: Slot) -> bool {
+        self.held_from.is_some_and(|first| first <= slot)
+    }
+
+    /// Like [`Self::holds_back`], and remembers that the vote for the snapshot after `slot` is due.
+    pub(super) fn defers_vote(&mut self, slot: Slot) -> bool {
+        let is_held = self.holds_back(slot);
+        self.unvoted.extend(is_held.then_some(slot));
+        is_held
     }
 
     pub(super) fn note_starving(&mut self) {
@@ -130,10 +143,9 @@ impl Replica {
 
     /// Compares the hashes of a slot's `commands` with the stored ones, or stores them. It is called before
     /// the replies of the slot leave.
-    pub(super) fn witness_slot(&mut self, slot: Slot, history: &Digest, commands: &[u64]) {
+    pub(super) fn witness_slot(&mut self, slot: Slot, history: &Digest, commands: &[u64], words: &[String]) {
         self.replaying.starving = None;
-        // Release 0.2.0 cannot read the record.
-        if !self.genesis.durable || self.system.version < Version::V0_3_0 || self.is_silent() {
+        if !self.genesis.durable || self.is_silent() {
             return;
         }
         let program = abridged(&self.running_program().program);
@@ -150,9 +162,9 @@ impl Replica {
             None => self.store_results(results()),
             Some(stored) if stored != commands => {
                 let equal = stored.iter().zip(commands).take_while(|(stored, own)| stored == own).count();
-                let difference = Difference { slot, command: String::new(), kind: DifferenceKind::Result };
+                let command = words.get(equal).cloned().unwrap_or_default();
+                let difference = Difference { slot, command, kind: DifferenceKind::Result };
                 self.differ(difference, slot, [(slot, results())].into());
-                self.effects.push(Effect::Result { slot, which: WhichCommand::Nth(equal) });
             }
             // The command has ended after all.
             Some(_) if differing.as_ref().is_some_and(|known| known.difference.slot == slot) => {
@@ -174,31 +186,21 @@ impl Replica {
         self.report(Observation::ReplayDiffers(difference.slot));
         let confirmed = BTreeMap::new();
         self.replaying.differing = Some(Differing { difference, results, confirmed, takes_any_state: false });
-        self.cases.differs_from = Some(self.cases.differs_from.map_or(first, |before| before.min(first)));
+        self.replaying.held_from = Some(self.replaying.held_from.map_or(first, |before| before.min(first)));
         self.send_away();
         if self.restoring.is_none() {
             self.transfer.finish();
         }
     }
 
-    /// Names the command that differs. Returns whether one does, so that this replica reports no result.
-    pub(super) fn names_difference(&mut self, slot: Slot, which: &WhichCommand, word: &str) -> bool {
-        let Some(Differing { difference, .. }) = &mut self.replaying.differing else { return false };
-        if difference.slot == slot && difference.command.is_empty() && matches!(which, WhichCommand::Nth(_)) {
-            word.clone_into(&mut difference.command);
-        }
-        true
-    }
-
-    /// Handles a command that does not end. Returns whether this replica must not report that: the verdict
-    /// would undo a command that has ended before.
-    pub(super) fn stalls_replay(&mut self, slot: Slot, word: &str) -> bool {
+    /// Handles a slot that does not end. Returns whether the replay differs.
+    fn stalls_replay(&mut self, slot: Slot) -> bool {
         let stored = self
             .executing
             .get(&slot)
             .and_then(|executing| self.replaying.witness.commands(slot, &executing.history));
         if stored.is_some() && !self.replaying.differs() {
-            let difference = Difference { slot, command: word.to_owned(), kind: DifferenceKind::Endless };
+            let difference = Difference { slot, command: String::new(), kind: DifferenceKind::Endless };
             self.differ(difference, self.executed.next(), BTreeMap::new());
         }
         self.replaying.differs()
@@ -224,7 +226,7 @@ impl Replica {
             return self.end_replay();
         }
         let slots: Vec<Slot> = self.executing.keys().copied().collect();
-        let differs = slots.into_iter().any(|slot| self.stalls_replay(slot, ""));
+        let differs = slots.into_iter().any(|slot| self.stalls_replay(slot));
         // Without a vote, the replica follows the log while it differs.
         if !differs || !self.local.votes {
             self.end_replay();
@@ -233,9 +235,6 @@ impl Replica {
 
     pub(super) fn on_history_query(&mut self, from: ReplicaId, first: Slot, digests: &[(Slot, u64)]) {
         let confirmed = self.replaying.witness.confirms(digests);
-        if self.local.group.model == FaultModel::Crash {
-            self.comparing.note_witness(from, self.replaying.witness.shared(digests));
-        }
         self.send(from, PeerMessage::History { first, confirmed });
         self.show_admitted(from);
         if let Some(certificate) = self.checkpoints.certificate_from(first) {
@@ -275,7 +274,8 @@ impl Replica {
     /// Forgets the difference, since a certified state replaces the replayed one.
     pub(super) fn drop_replay(&mut self) {
         if self.replaying.differing.take().is_some() {
-            (self.replaying.until, self.cases.differs_from) = (None, None);
+            (self.replaying.until, self.replaying.held_from) = (None, None);
+            self.replaying.unvoted.clear();
         }
     }
 
@@ -300,10 +300,20 @@ impl Replica {
         self.resume_signing();
     }
 
+    /// Signs the blocks and votes for the snapshots that the replay has held back.
     fn resume_signing(&mut self) {
         self.replaying.differing = None;
-        if let Some(first) = self.cases.differs_from.take() {
-            self.continue_signing(first);
+        let Some(first) = self.replaying.held_from.take() else { return };
+        for slot in first.0..=self.executed.0 {
+            self.certify(Slot(slot));
+        }
+        for slot in std::mem::take(&mut self.replaying.unvoted) {
+            if slot > self.checkpoints.stable() && !self.is_silent() {
+                self.vote_for(slot);
+            }
+        }
+        if let Some(certificate) = self.checkpoints.certified(&self.local.group) {
+            self.settle_checkpoint(certificate);
         }
     }
 
@@ -319,7 +329,6 @@ impl Replica {
 mod tests {
     use std::sync::Arc;
 
-    use smr_app::{Computing, Place};
     use smr_consensus::checkpoint::Checkpoint;
     use smr_consensus::{Batch, ProtocolName};
     use smr_crypto::{Signature, Verifier};
@@ -328,7 +337,7 @@ mod tests {
     use super::*;
     use crate::common::{genesis, key, secrets};
     use crate::genesis::{FirstConfiguration, Genesis};
-    use crate::interface::effect::{Event, Input, Timer};
+    use crate::interface::effect::{Effect, Event, Input, Timer};
     use crate::interface::status::Phase;
     use crate::state::programs::Running;
     use crate::state::system::history_after;
@@ -339,7 +348,7 @@ mod tests {
     /// Replica 1 in the replay of a slot whose two commands had the hashes 1 and 2 under program 0.
     fn replaying(protocol: ProtocolName, running: Running) -> Replica {
         let first = FirstConfiguration { durable: true, ..FirstConfiguration::clone(&genesis(protocol, 1)) };
-        let genesis = Arc::new(Genesis::new(first, Version::LATEST));
+        let genesis = Arc::new(Genesis::new(first));
         let (incarnation, verifier) = (key(21).public(), Arc::new(Verifier::new(8)));
         let mut replica =
             Replica::new(genesis, ReplicaId(1), secrets(1), incarnation, verifier).running(running);
@@ -363,6 +372,7 @@ mod tests {
             outcomes: Vec::new(),
             late: Vec::new(),
             results: results.to_vec(),
+            words: vec!["get".into(), "sum".into()],
             end: None,
         }
     }
@@ -372,15 +382,13 @@ mod tests {
         let names = |program, right| {
             let mut replica =
                 replaying(ProtocolName::Paxos, Running { program: Digest([program; 32]), right });
-            step(&mut replica, executed([1, 9])).into_iter().find_map(|effect| match effect {
-                Effect::Result { which, .. } => Some(which),
-                _ => None,
-            })
+            step(&mut replica, executed([1, 9]));
+            replica.status().replay_differs.map(|difference| difference.command)
         };
-        assert_eq!(names(0, Right::Released), Some(WhichCommand::Nth(1)));
-        assert_eq!(names(5, Right::Released), Some(WhichCommand::Nth(1)), "builds have equal answers");
+        assert_eq!(names(0, Right::Released), Some("sum".into()));
+        assert_eq!(names(5, Right::Released), Some("sum".into()), "builds have equal answers");
         assert_eq!(names(5, Right::All), None);
-        assert_eq!(names(0, Right::All), Some(WhichCommand::Nth(1)), "it has executed the slot itself");
+        assert_eq!(names(0, Right::All), Some("sum".into()), "it has executed the slot itself");
     }
 
     #[test]
@@ -402,21 +410,6 @@ mod tests {
         assert!(takes(pbft, &[0, 2, 3], &[2, 3], ALL_SLOTS, 8));
     }
 
-    #[test]
-    fn a_command_that_ended_before_is_not_reported_as_endless_and_may_still_end() {
-        let mut replica = replaying(ProtocolName::Paxos, Running::default());
-        let place = Place { slot: SLOT, position: 0, path: Vec::new(), history: Digest::default() };
-        step(
-            &mut replica,
-            Event::Endless(Computing { block: SLOT, place, operations: 0, word: "sum".into() }),
-        );
-        let difference = replica.status().replay_differs.expect("it does not end");
-        assert_eq!(difference.to_string(), "`sum` in slot 1 does not end, though it did before");
-        assert!(replica.cases.reports.is_empty() && replica.cases.holds_back(SLOT));
-        step(&mut replica, executed([1, 2]));
-        assert!(!replica.replaying.withholds_votes() && !replica.cases.holds_back(SLOT));
-    }
-
     /// A replica whose replay has starved for the whole timeout.
     fn starved() -> Replica {
         let mut replica = replaying(ProtocolName::Paxos, Running::default());
@@ -434,8 +427,9 @@ mod tests {
         assert!(replica.pauses_ordering());
         let difference = replica.status().replay_differs.expect("it does not end");
         assert_eq!(difference.to_string(), "a command in slot 1 does not end, though it did before");
+        assert!(replica.replaying.holds_back(SLOT));
         step(&mut replica, executed([1, 2]));
-        assert!(!replica.pauses_ordering());
+        assert!(!replica.pauses_ordering() && !replica.replaying.holds_back(SLOT));
     }
 
     #[test]

@@ -4,21 +4,17 @@
 use super::Replica;
 use crate::replies::Member;
 
-/// Time for which a block stays in any case, in ms. Replicas sign it and compare its results meanwhile.
+/// Time for which a block stays in any case, in ms. Replicas sign it meanwhile.
 const BLOCK_MS_MIN: u64 = 3000;
 
 impl Replica {
     /// Ends a period. A block that has the only copy of a reply stays for as long as clients repeat commands.
-    /// Reports on a command need its block, so none expires while the log settles one.
     pub(super) fn tick_blocks(&mut self) {
-        let is_settling = self.cases.are_urgent() || self.cases.foreseen.has_open();
         let (sessions, config) = (&self.system.sessions, &self.config);
         let lost = self.blocks.expire(|members, periods| {
             let age_ms = periods * config.repeat_ms;
             let is_only_copy = |member: &Member| sessions.lacks_outcome(member.about);
-            !is_settling
-                && age_ms > BLOCK_MS_MIN
-                && (age_ms > config.session_owed_ms() || !members.iter().any(is_only_copy))
+            age_ms > BLOCK_MS_MIN && (age_ms > config.session_owed_ms() || !members.iter().any(is_only_copy))
         });
         self.forget(&lost);
     }

@@ -16,7 +16,6 @@ use smr_wire::client::FaultModel;
 use smr_wire::reply_keys::{ReplyKeyCertificate, ReplyKeys};
 
 use super::Replica;
-use crate::parameters::version::Version;
 use crate::replies::Statement;
 use crate::state::reply_keys::Announcement;
 use crate::state::system::SystemCommand;
@@ -40,10 +39,9 @@ impl Replica {
         (is_listed && !self.makes_shares() && !self.is_silent()).then_some((keys, &**key))
     }
 
-    /// Whether all replicas know reply keys, and the channel is no proof.
+    /// Whether the channel is no proof.
     pub(super) fn uses_reply_keys(&self) -> bool {
-        self.system.version >= Version::V0_4_0
-            && (self.local.group.model != FaultModel::Crash || self.config.certified_replies != 0)
+        self.local.group.model != FaultModel::Crash || self.config.certified_replies != 0
     }
 
     /// Offers the reply key to the log, unless it is there. A replay may still find it.

@@ -11,7 +11,7 @@
 //! sealed the configuration, no command above their highest decided slot is acknowledged. So the
 //! configuration ends there.
 
-use smr_app::{Deadlines, Rulings, SlotRules, SlotWork};
+use smr_app::{SlotRules, SlotWork};
 use smr_consensus::{EngineEvent, Protocol, Record, record};
 use smr_wire::{ConfigurationNumber, Slot};
 
@@ -20,7 +20,6 @@ use super::confirming::Admitted;
 use crate::interface::effect::Observation;
 use crate::interface::status::NotRestarted;
 use crate::membership::restart_certificate::RestartCertificate;
-use crate::parameters::version::Version;
 
 /// The orders of the administrator to end this configuration.
 #[derive(Clone, Debug, Default)]
@@ -99,7 +98,6 @@ impl Replica {
         self.system.begin_slot(slot, &digest, self.system.time);
         self.system.configurations.restart(&certificate);
         let (time, seed) = (self.system.time, self.system.history);
-        let deadlines = (self.system.version >= Version::V0_2_0).then(Deadlines::new);
         // Scheduler rounds get no further commands in this configuration.
         let work = SlotWork {
             slot,
@@ -108,14 +106,13 @@ impl Replica {
             commands: Vec::new(),
             timers: false,
             fill: true,
-            rulings: Rulings { deadlines, ..Rulings::default() },
+            rules: SlotRules::default(),
         };
-        let rules = SlotRules::of(self.system.version.behaviour());
-        let mut admitted = Admitted { work, rules, members: Vec::new(), stops: Vec::new() };
+        let mut admitted = Admitted { work, members: Vec::new(), stops: Vec::new() };
         if self.supervises() {
             self.supervise(&mut admitted, true);
         }
-        self.begin_execution(admitted, digest, Vec::new(), Default::default());
+        self.begin_execution(admitted, digest, Default::default());
         assert!(self.system.confirmation.takes_checkpoint(true), "the last slot leaves none open");
         self.begin_checkpoint(slot);
     }
@@ -177,7 +174,7 @@ mod tests {
 
     fn executed(effects: &[Effect]) -> Vec<Slot> {
         let slot = |effect: &Effect| match effect {
-            Effect::Execute(work, _) => Some(work.slot),
+            Effect::Execute(work) => Some(work.slot),
             _ => None,
         };
         effects.iter().filter_map(slot).collect()

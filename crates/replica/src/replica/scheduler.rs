@@ -40,7 +40,7 @@ impl Replica {
         }
         let image =
             self.checkpoints.image(slot).expect("a configuration begins with a state that is on disk");
-        match image.read(&self.genesis) {
+        match image.read() {
             Ok((_, chunks)) => {
                 self.hosted = needed.clone();
                 self.restoring = Some(Restoring::Rescheduled(slot));

@@ -15,6 +15,7 @@ use super::Replica;
 use crate::interface::effect::Observation;
 use crate::interface::status::{Flaw, Halt};
 use crate::state::snapshot::Snapshot;
+use crate::state::system::SystemCommand;
 
 /// Most repairs at the same state. After that, the cause is not the state.
 const HEALS_MAX: u32 = 3;
@@ -83,6 +84,15 @@ impl Replica {
         self.give_up_state(Healing { flaw, from });
         self.transfer.begin_again(from);
         self.seek_state();
+    }
+
+    /// Asks the log for a checkpoint, unless one is coming. The log limits how often a replica gets one.
+    pub(super) fn ask_for_repair(&mut self) {
+        let confirmation = &self.system.confirmation;
+        let is_coming = self.draining.is_some() || confirmation.is_checkpoint_due();
+        if !is_coming && confirmation.may_repair(self.local.me, self.clock.max(self.system.time)) {
+            self.offer_system(&SystemCommand::Repair { last: self.system.size.slot() });
+        }
     }
 
     fn give_up_state(&mut self, healing: Healing) {

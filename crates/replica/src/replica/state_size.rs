@@ -2,7 +2,6 @@
 
 use super::Replica;
 use crate::interface::effect::Effect;
-use crate::parameters::version::Version;
 use crate::state::state_size::Estimate;
 use crate::state::system::SystemCommand;
 
@@ -32,11 +31,10 @@ impl Replica {
     }
 
     /// A replica votes once in a period. Otherwise a state at its limit could get a checkpoint in each slot.
-    /// The last slots of a configuration are reserved for reports, and end with a checkpoint anyway.
+    /// The last slots of a configuration are reserved, and end with a checkpoint anyway.
     fn may_vote_on_size(&self) -> bool {
         let has_voted = self.has_offered_size || self.system.size.has_voted(self.local.me);
-        let is_busy = self.draining.is_some() || self.cases.are_urgent() || self.reserves_next();
-        self.system.version >= Version::V0_3_0
-            && !(has_voted || is_busy || self.is_silent() || self.takes_no_commands())
+        let is_busy = self.draining.is_some() || self.reserves_next();
+        !(has_voted || is_busy || self.is_silent() || self.takes_no_commands())
     }
 }

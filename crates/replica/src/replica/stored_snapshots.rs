@@ -27,13 +27,15 @@ use crate::interface::status::{Flaw, Halt};
 use crate::membership::incarnations::Incarnations;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
-use crate::state::snapshot::{Snapshot, Unreadable};
+use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
 
 /// The contents of a replica's disk.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// The newest certified snapshot.
+    /// The newest certified snapshot. The caller has checked it against the certificate, and may then have
+    /// converted it into [`crate::FORMAT`]. The replica serves no converted snapshot, and asks the log for a
+    /// checkpoint.
     pub checkpoint: Option<(CheckpointCertificate, Snapshot)>,
     /// Later records, in order. Earlier ones do no harm.
     pub records: Vec<Written>,
@@ -51,8 +53,8 @@ pub struct Found {
 pub enum CannotResume {
     #[error(transparent)]
     Unfit(#[from] Unfit),
-    /// The snapshot is certified, but this version of the program cannot read it.
-    #[error("the state on disk was written by another version of this program: {0}")]
+    /// The snapshot is certified, but this program cannot read it.
+    #[error("the state on disk was written by another version of SMRCloud: {0}")]
     Foreign(String),
     /// The replica is no member any more.
     #[error("configuration {0} of the service continues without this replica")]
@@ -123,7 +125,7 @@ impl Replica {
         let mut base = None;
         if let Some((certificate, image)) = checkpoint {
             let (mut system, application) =
-                image.read(&replica.genesis).map_err(|why| CannotResume::Foreign(why.to_string()))?;
+                image.read().map_err(|why| CannotResume::Foreign(why.to_string()))?;
             let configuration = system.configurations.current();
             let identity = replica.secrets.identity.public();
             if !configuration.names(me, &identity) {
@@ -133,6 +135,9 @@ impl Replica {
             if configuration.number > ConfigurationNumber(0) {
                 let beginning = Beginning::after(&mut system, replica.service, &certificate);
                 replica.join(beginning, &certificate);
+            } else {
+                // A conversion changes agreed settings within a configuration.
+                replica.agree_on(configuration.config(&replica.genesis));
             }
             // The replica has this state only once the application has restored it.
             replica.transition.administrator = Some(system.configurations.current().administrator);
@@ -214,9 +219,6 @@ impl Replica {
             let (slot, chunks) = (Slot(0), self.initial.clone());
             self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::Same });
         }
-        if self.restoring.is_none() {
-            self.foresee_again();
-        }
         self.admit_decided();
     }
 
@@ -295,10 +297,9 @@ impl Replica {
     }
 
     fn restore_fetched(&mut self, certificate: CheckpointCertificate, image: Arc<Snapshot>) {
-        match image.read(&self.genesis) {
-            Err(Unreadable::Outdated(why)) => self.halt(why.into()),
+        match image.read() {
             // n-f replicas certified this snapshot, so this replica must run another version of the program.
-            Err(Unreadable::Foreign(why)) => self.cannot_restore(why),
+            Err(why) => self.cannot_restore(why.to_string()),
             Ok((system, application)) => {
                 // This state need not follow from the results here, so they confirm nothing about it.
                 self.retract(Slot(0)..=certificate.checkpoint.slot);
@@ -316,25 +317,10 @@ impl Replica {
             self.restoring = Some(Restoring::Application { certificate, system });
             return self.on_restored(slot, Ok(()));
         }
-        let usual = if self.cases.take_stuck() || self.confirming.has_pending() {
-            WhichHost::New
-        } else {
-            WhichHost::Same
-        };
+        let usual = if self.confirming.has_pending() { WhichHost::New } else { WhichHost::Same };
         let host = self.host_for(&system, usual);
         self.restoring = Some(Restoring::Application { certificate, system });
         self.effects.push(Effect::Restore { slot, chunks, host });
-    }
-
-    /// Restores the fetched state in a new host, if one is being restored. In the old one, some command does
-    /// not end.
-    pub(super) fn restore_in_new_host(&mut self) {
-        if let Some(Restoring::Application { certificate, .. }) = &self.restoring
-            && let slot = certificate.checkpoint.slot
-            && let Some(Ok((_, chunks))) = self.checkpoints.image(slot).map(|image| image.read(&self.genesis))
-        {
-            self.effects.push(Effect::Restore { slot, chunks, host: WhichHost::New });
-        }
     }
 
     /// The state that the application was asked to restore, if it is that of `slot`.
@@ -352,7 +338,7 @@ impl Replica {
 
     /// Whether the application failed to restore the state on which the next slots build.
     pub(super) fn lacks_state(&self) -> bool {
-        matches!(self.halted, Some(Halt::RestoreFailed(_) | Halt::Outdated(_) | Halt::OtherProgram(_)))
+        matches!(self.halted, Some(Halt::RestoreFailed(_) | Halt::OtherProgram(_)))
     }
 
     /// Halts because the application cannot read a certified state. Only another version of the program can.

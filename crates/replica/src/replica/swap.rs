@@ -190,7 +190,7 @@ impl Replica {
     fn stage_vote(&self) -> Option<StageVote> {
         let vote = match (self.swapping.report.as_ref()?, self.system.staging.switches_after()) {
             (StandbyReport::Ready, None) if !self.finishing.is_asked() => StageVote::Ready,
-            // Otherwise a correction could follow, which needs the results in the current host.
+            // Without confirmation, only the certificate shows that the state before the switch is right.
             (StandbyReport::Switched { state, .. }, Some(slot))
                 if self.confirms() || self.checkpoints.stable() >= slot =>
             {

@@ -8,7 +8,6 @@ use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;
 use super::confirming::Report;
-use crate::parameters::version::Version;
 use crate::state::system::SystemCommand;
 
 /// The time for the timers of one slot. A longer one saves slots, and lets clients wait longer.
@@ -48,9 +47,7 @@ impl Replica {
             return;
         }
         let (end, budget) = (self.system.slot, self.pace.budget(self.clock));
-        if self.system.version < Version::V0_4_0 {
-            self.offer_system(&SystemCommand::Timers { end });
-        } else if let Some(total) = self.system.timers.total_for(self.local.me, budget, &self.local.group) {
+        if let Some(total) = self.system.timers.total_for(self.local.me, budget, &self.local.group) {
             self.offer_system(&SystemCommand::TimerCredit { end, total });
         }
     }
@@ -74,8 +71,8 @@ impl Replica {
     }
 
     fn may_order_timers(&self) -> bool {
-        // Reports need the slots that are left while execution waits, or when the configuration ends.
-        !(self.takes_no_commands() || self.cases.are_urgent() || self.reserves_next())
+        // Confirmations need the slots that are left when the configuration ends.
+        !(self.takes_no_commands() || self.reserves_next())
     }
 }
 
@@ -125,7 +122,7 @@ pub(super) struct Ended {
 }
 
 impl From<&Report> for Ended {
-    fn from(Report { outcomes, late, results }: &Report) -> Ended {
+    fn from(Report { outcomes, late, results, .. }: &Report) -> Ended {
         let commands = outcomes.iter().flatten().count() + late.iter().filter(|late| !late.is_push()).count();
         Ended { commands, further: results.len().saturating_sub(commands) }
     }
@@ -137,12 +134,12 @@ impl Pace {
         if self.open.back().is_some_and(|last| last.slot.next() != slot) {
             self.open.clear();
         }
-        self.open.push_back(Open { slot, budget: rules.budget.unwrap_or(0), admitted: now });
+        self.open.push_back(Open { slot, budget: rules.budget, admitted: now });
         self.was_state_full = rules.is_state_full;
         if !rules.changes.is_empty() {
             self.changed = slot;
         }
-        if rules.budget > Some(0) {
+        if rules.budget > 0 {
             self.lagging.clear();
         }
     }
@@ -205,7 +202,7 @@ mod tests {
     fn budget_after(slots: &[(usize, u16, u64)], idle_ms: u64) -> u16 {
         let (mut pace, mut now, mut rules) = (Pace::default(), Timestamp(0), TimerRules::default());
         for (slot, &(commands, timers, took_ms)) in (1..).map(Slot).zip(slots) {
-            rules.budget = Some(timers * 2);
+            rules.budget = timers * 2;
             pace.admitted(slot, &rules, Timestamp(0));
             now = now.plus_ms(took_ms);
             pace.executed(slot, Ended { commands, further: timers.into() }, now);
@@ -220,8 +217,7 @@ mod tests {
     }
 
     fn admit(pace: &mut Pace, slot: u64, budget: u16, now_ms: u64) -> bool {
-        let mut rules = TimerRules::default();
-        rules.budget = Some(budget);
+        let rules = TimerRules { budget, ..TimerRules::default() };
         pace.admitted(Slot(slot), &rules, Timestamp(now_ms));
         pace.reports_lag(Timestamp(now_ms))
     }

@@ -11,6 +11,8 @@ use super::stored_snapshots::Restoring;
 use crate::interface::effect::{Effect, Observation, Timer};
 use crate::interface::message::{ASKED_MAX, Offer, PeerMessage};
 use crate::interface::status::Flaw;
+use crate::parameters::FORMAT;
+use crate::state::snapshot::Unreadable;
 use crate::state::system::SystemState;
 
 impl Replica {
@@ -24,7 +26,7 @@ impl Replica {
     }
 
     pub(super) fn on_leaves_query(&mut self, from: ReplicaId, slot: Slot, block: u32) {
-        let found = self.checkpoints.image(slot).and_then(|image| image.leaves(block));
+        let found = self.checkpoints.certified_image(slot).and_then(|image| image.leaves(block));
         self.checkpoints.pin(from, slot);
         if let Some((leaves, path)) = found {
             self.send(from, PeerMessage::Leaves { slot, leaves, path });
@@ -33,7 +35,7 @@ impl Replica {
 
     pub(super) fn on_chunks_query(&mut self, from: ReplicaId, slot: Slot, places: &[u32]) {
         self.checkpoints.pin(from, slot);
-        let Some(image) = self.checkpoints.image(slot) else { return };
+        let Some(image) = self.checkpoints.certified_image(slot) else { return };
         let chunks = self.as_fits(places, |place| image.chunk(place).cloned(), |chunk| chunk.bytes().len());
         if !chunks.is_empty() {
             self.send(from, PeerMessage::Chunks { slot, chunks });
@@ -42,7 +44,7 @@ impl Replica {
 
     pub(super) fn on_lists_query(&mut self, from: ReplicaId, slot: Slot, sections: &[u32]) {
         self.checkpoints.pin(from, slot);
-        let Some(image) = self.checkpoints.image(slot) else { return };
+        let Some(image) = self.checkpoints.certified_image(slot) else { return };
         let list = |section: u32| {
             let section = image.sections().get(section as usize)?;
             Some(section.chunks().iter().map(Chunk::digest).collect::<Vec<Digest>>())
@@ -141,6 +143,11 @@ impl Replica {
         // The replica has admitted later slots meanwhile. Going back would execute them twice.
         if certificate.checkpoint.slot <= self.needs_above() {
             self.transfer.finish();
+        } else if let Some(format) = image.format().filter(|format| *format != FORMAT) {
+            // A faulty peer may have kept it from before a conversion.
+            self.report(Observation::TransferFailed(Unreadable::Format(format).to_string()));
+            self.transfer.refuse(certificate.checkpoint);
+            self.seek_state();
         } else if self.is_copy(&image) {
             self.keep_copy(certificate, image);
         } else {
@@ -196,6 +203,7 @@ impl Replica {
         self.system = system;
         self.executing.clear();
         self.confirming.install();
+        self.comparing.begin_again();
         self.decided.retain(|(decided, _)| *decided > slot);
         self.draining = None;
         self.since_checkpoint = 0;
@@ -210,7 +218,11 @@ impl Replica {
         self.report(Observation::TransferDone(slot));
         if !self.enter_configuration(&certificate) {
             self.speak(false);
-            self.foresee_again();
+            // A conversion changes agreed settings within a configuration.
+            if !self.is_at_the_end() {
+                self.agree_on(self.system.configurations.current().config(&self.genesis));
+            }
+            self.inbox.push_back(EngineEvent::Hurry(false));
             self.show_barrier();
             self.inbox.push_back(EngineEvent::Installed(certificate));
         }

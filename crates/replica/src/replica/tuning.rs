@@ -7,7 +7,6 @@ use super::Replica;
 use crate::interface::message::PeerMessage;
 use crate::parameters::settings;
 use crate::parameters::tuning::{self, Tuned};
-use crate::parameters::version::Version;
 
 /// From this round trip to a quorum on, a share costs little beside the time of a slot, in ms.
 const DISTANT_MS: u64 = 10;
@@ -61,9 +60,9 @@ impl Replica {
         self.round_trips.to_quorum_ms(group.members().filter(|peer| *peer != me), group.quorum())
     }
 
-    /// A replica must know which settings are fixed by hand, and its peers must know probes.
+    /// A replica must know which settings are fixed by hand.
     fn probes(&self) -> bool {
-        self.settings.is_some() && self.system.version >= Version::V0_3_0
+        self.settings.is_some()
     }
 
     fn tunes(&self) -> bool {

@@ -8,7 +8,7 @@ fn enough(replicas: usize) -> Enough {
 }
 
 const SHARE: SignatureShare = SignatureShare([0; 96]);
-const DIGEST: Option<Digest> = Some(Digest([0; 32]));
+const DIGEST: Digest = Digest([0; 32]);
 
 #[test]
 fn blocks_expire_oldest_first_and_the_latest_bytes_stay() {
@@ -112,25 +112,6 @@ fn a_stale_refusal_does_not_replace_a_stored_reply() {
 }
 
 #[test]
-fn a_correction_reaches_each_repeat_and_copy_of_a_reply_but_no_refusal() {
-    let mut blocks = Blocks::new(16, 1 << 20);
-    let (wrong, right) = (Outcome::Answer(vec![1]), Outcome::Answer(vec![2]));
-    let stale = Outcome::Refused(Refusal::Stale);
-    blocks.add(Slot(1), closed(vec![with(1, wrong.clone())]));
-    blocks.add(Slot(2), closed(vec![with(2, wrong.clone()), with(1, stale.clone())]));
-    blocks.add(Slot(3), closed(vec![with(1, wrong.clone())]));
-    blocks.add(Slot(4), closed(vec![with(3, wrong.clone())]).with([(0, key(1).1)].into()));
-    let slots = [1, 2, 3, 4].map(Slot);
-    slots.into_iter().for_each(|slot| blocks.prove(slot, BlockProof::Channel));
-
-    assert_eq!(blocks.correct(Slot(1), &key(1), &right), [Slot(1), Slot(3), Slot(4)]);
-    let members = slots.iter().flat_map(|slot| blocks.blocks[slot].members());
-    let outcomes: Vec<&Outcome> = members.map(Member::outcome).collect();
-    assert_eq!(outcomes, [&right, &wrong, &stale, &right, &right]);
-    assert_eq!(slots.map(|slot| blocks.is_proven(slot)), [false, true, false, false]);
-}
-
-#[test]
 fn an_author_of_a_bad_share_is_reported_once_and_then_ignored() {
     let mut shares = Shares::default();
     let statement = Statement::Block(Slot(1));
@@ -164,31 +145,20 @@ fn shares_on_old_blocks_and_replaced_certificates_are_dropped() {
 fn only_shares_on_the_same_digest_are_combined_and_a_later_digest_replaces_the_first() {
     let (one, other) = (Digest::of("TEST", &[&[1]]), Digest::of("TEST", &[&[2]]));
     let (mut shares, statement) = (Shares::default(), Statement::Block(Slot(1)));
-    for (author, digest) in [(0, Some(one)), (1, Some(other)), (2, None)] {
+    for (author, digest) in [(0, one), (1, other), (2, one)] {
         shares.add(statement, ReplicaId(author), digest, SHARE);
     }
     assert_eq!(shares.begin(statement, one, enough(3)), None);
-    shares.add(statement, ReplicaId(1), Some(one), SHARE);
+    shares.add(statement, ReplicaId(1), one, SHARE);
     assert_eq!(shares.of(statement, ReplicaId(1), other), None);
     assert_eq!(shares.begin(statement, one, enough(3)).map(|shares| shares.len()), Some(3));
 }
 
 #[test]
-fn a_corrected_block_keeps_its_copies_and_counts_with_its_new_size() {
-    let mut blocks = Blocks::new(16, 1 << 20);
-    blocks.add(Slot(1), closed(vec![member(3)]).with([(0, key(1).1)].into()));
-    for bytes in [7, 5] {
-        assert_eq!(blocks.correct(Slot(1), &key(1), &Outcome::Answer(vec![2; bytes])), [Slot(1)]);
-        assert_eq!(blocks.bytes, MEMBER_BYTES + bytes as u64);
-    }
-}
-
-#[test]
-fn the_age_of_a_block_counts_from_its_addition_also_after_a_correction() {
+fn the_age_of_a_block_counts_from_its_addition() {
     let mut blocks = Blocks::new(100, 1 << 30);
     blocks.expire(|_, _| true);
-    blocks.add(Slot(1), closed(vec![member(1)]));
-    blocks.correct(Slot(1), &key(1), &Outcome::Answer(vec![0; 16 << 20]));
+    blocks.add(Slot(1), closed(vec![with(1, Outcome::Answer(vec![0; 16 << 20]))]));
     assert_eq!([(); 2].map(|()| blocks.expire(|_, age| age > 1).len()), [0, 1]);
 }
 
@@ -253,7 +223,7 @@ fn a_replica_agrees_on_one_digest_with_a_share_a_signature_or_neither() {
     shares.agree(statement, all[0], one);
     shares.cosign(slot, all[1], one, signature);
     shares.cosign(slot, all[2], other, signature);
-    all[3..].iter().for_each(|author| shares.add(statement, *author, Some(one), SHARE));
+    all[3..].iter().for_each(|author| shares.add(statement, *author, one, SHARE));
     assert_eq!(all.map(|author| shares.agrees(statement, author, one)), [true, true, false, true, true]);
     assert_eq!(all.map(|author| shares.has(statement, author)), [false, false, false, true, true]);
     assert_eq!(shares.count(statement), 2);

@@ -90,14 +90,14 @@ mod tests {
     use crate::common::{ADMINISTRATOR, genesis, key};
     use crate::genesis::FirstConfiguration;
     use crate::state::programs::{Begins, Release};
-    use crate::{Adopt, Order, Version};
+    use crate::{Adopt, Order};
 
     #[test]
     fn only_the_first_offer_counts_and_only_under_crash_faults_with_confirmation() {
         let source = |protocol, confirm| {
             let mut first = FirstConfiguration::clone(&genesis(protocol, 1));
             first.config.confirm = confirm;
-            let genesis = Genesis::new(first, Version::LATEST);
+            let genesis = Genesis::new(first);
             let mut state = SystemState { slot: Slot(5), ..SystemState::new(&genesis) };
             for author in [2, 1] {
                 state.adopt_offered(ReplicaId(author), Slot(0), genesis.group().model, &genesis);

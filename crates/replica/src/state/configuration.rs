@@ -5,21 +5,18 @@
 //!   slot r: a Rejoin is ordered
 //!   slot q = r + backlog + window: the last requests of clients    checkpoint of q
 //!   slot e = q + window: the last slot                             checkpoint of e
-//!   ... configuration g .......... q | reserved for reports ... e | configuration g+1 from e+1
+//!   ... configuration g .......... q | ...... reserved ....... e | configuration g+1 from e+1
 //! ```
 //!
 //! - No replica proposes or votes above e in the old configuration, so no quorum mixes two configurations.
 //! - A replica that lost its votes counts as one of the f faulty ones. It does not vote until a configuration
 //!   names its new incarnation. The lost votes belong to an earlier configuration, so it cannot contradict
 //!   them.
-//! - The next configuration begins with a certified state. A reply that differs between replicas prevents a
-//!   certificate until the log has settled it ([`crate::settling`]). The reserved slots have room for that.
-//!   Before [`Version::V0_2_0`], there are none.
+//! - The next configuration begins with a certified state. It has only confirmed results, so the reserved
+//!   slots have room for the [confirmation](crate::confirmation) of the last requests.
 //!
 //! Source: Lamport, Malkhi and Zhou, "Reconfiguring a State Machine", SIGACT News 41(1), 2010, with its
 //! method of stopping commands. Deviation: one barrier replaces the commands that fill a window.
-
-pub(crate) mod first_release;
 
 use std::collections::BTreeMap;
 
@@ -37,8 +34,7 @@ use crate::membership::restart_certificate::RestartCertificate;
 use crate::membership::zone::ZoneReadmission;
 use crate::parameters::config::Config;
 use crate::parameters::scheduling::Scheduling;
-use crate::parameters::settings::{AgreedSettings, CERTIFIED_REPLIES};
-use crate::parameters::version::Version;
+use crate::parameters::settings::{AgreedSettings, CERTIFIED_REPLIES, CONFIRM};
 use crate::state::sessions::LogPosition;
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -192,6 +188,11 @@ impl Configurations {
         Configurations { current: Configuration::first(genesis), next: None }
     }
 
+    /// `next` has the end of the `current` configuration, and the one after it.
+    pub fn of(current: Configuration, next: Option<(Barrier, Configuration)>) -> Configurations {
+        Configurations { current, next }
+    }
+
     /// The configuration after the last admitted slot.
     pub fn current(&self) -> &Configuration {
         &self.current
@@ -242,9 +243,7 @@ impl Configurations {
         let member = self.current.members.get(&author);
         let is_granted = member
             .is_some_and(|member| grant.check(service, &administrator, &member.identity, place.now).is_ok());
-        place.version >= Version::V0_2_0
-            && is_granted
-            && self.replace_incarnation(author, readmission, &grant.key, place, genesis)
+        is_granted && self.replace_incarnation(author, readmission, &grant.key, place, genesis)
     }
 
     fn replace_incarnation(
@@ -266,7 +265,7 @@ impl Configurations {
         let (barrier, mut next) = self.next.clone().unwrap_or_else(|| self.end_after(place, genesis));
         // The key of a core must not replace that of a store, nor the reverse: the replica could not vote.
         let has_cores = |it: &Configuration| it.protocol.profile().model == FaultModel::Hybrid;
-        if place.version >= Version::V0_4_0 && has_cores(&self.current) != has_cores(&next) {
+        if has_cores(&self.current) != has_cores(&next) {
             return false;
         }
         let identity = self.current.members.get(&author).map(|member| member.identity);
@@ -289,28 +288,21 @@ impl Configurations {
         &mut self.next.insert(next).1
     }
 
-    /// Switches confirmation on without a barrier, in the state from which a rescue makes the next
-    /// configuration.
+    /// Switches confirmation on without a barrier, in a state that is computed outside the log.
     pub fn confirm_at_once(&mut self, genesis: &Genesis) {
-        let settings = &mut self.current.agreed.settings;
-        settings.insert(crate::settings::CONFIRM.to_owned(), 1);
-        *settings = genesis.config.differing(settings);
+        for configuration in self.next.iter_mut().map(|(_, next)| next).chain([&mut self.current]) {
+            let settings = &mut configuration.agreed.settings;
+            settings.insert(CONFIRM.to_owned(), 1);
+            *settings = genesis.config.differing(settings);
+        }
     }
 
     /// Checks that the next configuration may be the one that `order` asks for.
     ///
     /// # Errors
     /// It may not.
-    pub fn may_become(
-        &self,
-        order: &Reconfiguration,
-        version: Version,
-        genesis: &Genesis,
-    ) -> Result<(), Misfit> {
+    pub fn may_become(&self, order: &Reconfiguration, genesis: &Genesis) -> Result<(), Misfit> {
         let (ordered, here) = (order.configuration, self.current.number);
-        if version < Version::V0_2_0 {
-            return Err(Misfit::Outdated);
-        }
         if ordered != here {
             return Err(Misfit::OtherConfiguration { ordered, here });
         }
@@ -352,9 +344,8 @@ impl Configurations {
     fn end_after(&self, place: LogPosition, genesis: &Genesis) -> (Barrier, Configuration) {
         let window_slots = genesis.config.consensus.window_slots;
         let requests = place.slot.plus(drain_slots(genesis));
-        let reserved = if place.version < Version::V0_2_0 { 0 } else { window_slots };
         let next = Configuration { number: self.current.number.next(), ..self.current.clone() };
-        (Barrier { slot: requests.plus(reserved), requests }, next)
+        (Barrier { slot: requests.plus(window_slots), requests }, next)
     }
 
     /// Ends this configuration by a restart certificate, which replaces a pending barrier.
@@ -409,8 +400,8 @@ pub(crate) mod tests {
         )
     }
 
-    pub(crate) fn at(slot: u64, version: Version) -> LogPosition {
-        LogPosition { slot: Slot(slot), now: Timestamp(0), version }
+    pub(crate) fn at(slot: u64) -> LogPosition {
+        LogPosition { slot: Slot(slot), now: Timestamp(0) }
     }
 
     fn incarnations(configurations: &Configurations) -> Vec<PublicKey> {
@@ -426,7 +417,7 @@ pub(crate) mod tests {
         let end = Barrier { slot: requests.plus(consensus.window_slots), requests };
         let admit = |configurations: &mut Configurations, replica, seed, slot| {
             let word = readmission(&genesis, 99, replica, 0, seed);
-            configurations.readmit(ReplicaId(replica), &word, at(slot, Version::LATEST), &genesis)
+            configurations.readmit(ReplicaId(replica), &word, at(slot), &genesis)
         };
         assert!(admit(&mut configurations, 1, 50, 10));
         assert_eq!(configurations.barrier(), Some(end));
@@ -446,29 +437,13 @@ pub(crate) mod tests {
     #[test]
     fn a_new_core_is_not_named_by_a_next_configuration_that_counts_on_stores() {
         let genesis = genesis(ProtocolName::Minbft, 1);
-        let admits = |(protocol, version)| {
+        let admits = |protocol| {
             let mut configurations = Configurations::new(&genesis);
-            configurations.next_mut(at(10, version), &genesis).protocol = protocol;
-            configurations.readmit(
-                ReplicaId(1),
-                &readmission(&genesis, 99, 1, 0, 50),
-                at(11, version),
-                &genesis,
-            )
+            configurations.next_mut(at(10), &genesis).protocol = protocol;
+            configurations.readmit(ReplicaId(1), &readmission(&genesis, 99, 1, 0, 50), at(11), &genesis)
         };
-        assert!(!admits((ProtocolName::Paxos, Version::V0_4_0)));
-        assert!(admits((ProtocolName::Ebawa, Version::V0_4_0)));
-        assert!(admits((ProtocolName::Paxos, Version::V0_3_0)), "earlier logs replay as before");
-    }
-
-    #[test]
-    fn under_the_first_release_no_slots_are_reserved() {
-        let genesis = genesis(ProtocolName::Ebawa, 1);
-        let mut configurations = Configurations::new(&genesis);
-        let word = readmission(&genesis, 99, 1, 0, 50);
-        assert!(configurations.readmit(ReplicaId(1), &word, at(10, Version::V0_1_0), &genesis));
-        let end = configurations.barrier().expect("just admitted");
-        assert_eq!((end.slot, end.requests), (Slot(10 + drain_slots(&genesis)), end.slot));
+        assert!(!admits(ProtocolName::Paxos));
+        assert!(admits(ProtocolName::Ebawa));
     }
 
     #[test]
@@ -476,8 +451,7 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let mut configurations = Configurations::new(&genesis);
         let mut admit = |author, word: &ReadmissionCertificate, slot| {
-            let admitted =
-                configurations.readmit(ReplicaId(author), word, at(slot, Version::LATEST), &genesis);
+            let admitted = configurations.readmit(ReplicaId(author), word, at(slot), &genesis);
             (admitted, configurations.clone())
         };
         for (author, bad, why) in [
@@ -494,7 +468,7 @@ pub(crate) mod tests {
         assert!(admit(1, &word, 1).0);
         let end = configurations.barrier().expect("just admitted");
         assert!(configurations.end_slot(end.slot));
-        let again = at(200, Version::LATEST);
+        let again = at(200);
         assert!(!configurations.readmit(ReplicaId(1), &word, again, &genesis), "used up");
     }
 
@@ -512,11 +486,10 @@ pub(crate) mod tests {
             assert_eq!(admitted, configurations.will_name(&key(50).public()));
             admitted
         };
-        let now = at(1, Version::V0_2_0);
+        let now = at(1);
         assert!(admits(1, 60, &[1, 2], now));
         assert!(!admits(0, 60, &[1, 2], now), "of another zone");
         assert!(!admits(1, 61, &[1, 2], now), "signed with another key than the granted one");
-        assert!(!admits(1, 60, &[1], at(1, Version::V0_1_0)), "earlier releases ignore it");
         assert!(!admits(1, 60, &[1], LogPosition { now: Timestamp(101), ..now }), "the grant has ended");
     }
 
@@ -525,7 +498,7 @@ pub(crate) mod tests {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let mut configurations = Configurations::new(&genesis);
         let word = readmission(&genesis, 99, 1, 0, 50);
-        assert!(configurations.readmit(ReplicaId(1), &word, at(1, Version::LATEST), &genesis));
+        assert!(configurations.readmit(ReplicaId(1), &word, at(1), &genesis));
         let cores: Vec<PublicKey> = [60, 61, 62].map(|seed| key(seed).public()).into();
         let certificate = RestartCertificate::sign(
             &key(99),

@@ -9,6 +9,7 @@
 
 mod deferral;
 mod doubt;
+mod faults;
 mod quarantine;
 mod release;
 mod repairs;
@@ -31,6 +32,7 @@ use smr_wire::{ReplicaId, Slot, Timestamp};
 use self::deferral::Deferral;
 use self::doubt::Doubts;
 pub use self::doubt::{Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
+pub use self::faults::{Entry, FaultKind, ProgramFault};
 pub use self::quarantine::Quarantines;
 pub use self::release::Interrupted;
 use self::repairs::Repairs;
@@ -38,7 +40,6 @@ use self::task::Task;
 pub use self::task::{Command, Started, Stop, Work};
 pub(crate) use self::verdict::fault;
 use crate::state::sessions::Key;
-use crate::state::settling::ProgramFault;
 
 /// Most open slots. A replica keeps the pages that each has replaced.
 const OPEN_MAX: usize = 16;
@@ -270,9 +271,9 @@ impl Confirmation {
         follows
     }
 
-    /// Whether `replica` would get a checkpoint: the last one lacks a confirmed slot, and its turn has come.
+    /// Whether `replica` would get a checkpoint, because its turn has come.
     pub(crate) fn may_repair(&self, replica: ReplicaId, now: Timestamp) -> bool {
-        self.confirmed != Digest::default() && self.repairs.allows(replica, now)
+        self.repairs.allows(replica, now)
     }
 
     /// Counts an ordered request for a checkpoint. Returns whether it gets one.

@@ -27,13 +27,12 @@ use smr_crypto::dkg::{EncryptionKey, Resharing};
 use smr_wire::{Epoch, ReplicaId, Timestamp};
 
 use crate::genesis::Genesis;
-use crate::parameters::version::Version;
 use crate::state::system::SystemState;
 
 /// Age after which a [`NextKey`] has no effect, in units of `skew_max_ms`.
 const AGE_MAX: u64 = 3;
 
-/// Part of the state since [`Version::V0_2_0`].
+/// Part of the replicated state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Erasure {
     /// The keys for the next resharing.
@@ -76,9 +75,7 @@ impl SystemState {
         let is_late = |pending: &Resharing| {
             self.erasure.reused.contains(&member) && !pending.ceremony().has_confirmed(member.0)
         };
-        self.version >= Version::V0_2_0
-            && self.key.is_some()
-            && self.resharing.pending.as_ref().is_none_or(is_late)
+        self.key.is_some() && self.resharing.pending.as_ref().is_none_or(is_late)
     }
 
     /// Notes the next key of a member. Returns whether it counts. A later one replaces it, because a member

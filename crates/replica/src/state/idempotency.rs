@@ -100,8 +100,8 @@ pub enum Finding {
 /// The answer to a command with a key that does not run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Resolution {
-    /// The outcome of the earlier command `of`.
-    Copy { of: CommandId, outcome: Outcome },
+    /// The outcome of the earlier command.
+    Copy(Outcome),
     /// The earlier command waits, and [`IdempotencyKeys::end`] will return this one, but not the `displaced`.
     Joined { displaced: Option<CommandId> },
     /// Neither this command nor an equal one holds the key.
@@ -211,11 +211,11 @@ impl IdempotencyKeys {
     /// If a checkpoint lies between `finding` and this call.
     pub fn resolve(&mut self, keyed: &Keyed, finding: Finding, now: Timestamp) -> Resolution {
         let reused = || Resolution::Refused(Outcome::Fault(KEY_REUSED.into()));
-        let (of, outcome) = match finding {
+        let outcome = match finding {
             Finding::Free => return Resolution::Refused(Outcome::Refused(Refusal::Stale)),
             Finding::Full => return Resolution::Refused(Outcome::Fault(KEYS_FULL.into())),
             Finding::Recorded => match self.journal.get(&keyed.name).expect("only a checkpoint drops it") {
-                record if record.command == keyed.command => (record.about, record.into_outcome()),
+                record if record.command == keyed.command => record.into_outcome(),
                 _ => return reused(),
             },
             Finding::Attempt(of) => {
@@ -224,20 +224,11 @@ impl IdempotencyKeys {
                     Some(until) if until <= now => return Resolution::Refused(freed(of)),
                     _ if attempt.command != keyed.command => return reused(),
                     None => return Resolution::Joined { displaced: attempt.join(keyed.about) },
-                    Some(_) => (of, attempt.outcome.clone()),
+                    Some(_) => attempt.outcome.clone(),
                 }
             }
         };
-        Resolution::Copy { of, outcome: outcome.unwrap_or(Outcome::Refused(Refusal::Stale)) }
-    }
-
-    /// Replaces the outcome of a command in the block of slot `block`, on which replicas differed. A
-    /// checkpoint follows before the next admission.
-    pub fn correct(&mut self, block: Slot, about: CommandId, outcome: &Outcome) {
-        match self.attempts.get_mut(&about) {
-            Some(attempt) => attempt.outcome = attempt.until.map(|_| outcome.clone()),
-            None => self.journal.correct(block, about, outcome),
-        }
+        Resolution::Copy(outcome.unwrap_or(Outcome::Refused(Refusal::Stale)))
     }
 
     /// Moves the keys of ended commands into the journal, and drops those whose time is over. Called at each

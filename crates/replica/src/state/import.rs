@@ -5,7 +5,6 @@ use smr_app::HostCommand;
 use smr_app::host::import::{GRANTED, HEAD, Request};
 use smr_wire::{ClientId, ServiceId, Timestamp, encode};
 
-use crate::parameters::version::Version;
 use crate::signed::signed;
 use crate::state::system::SystemState;
 
@@ -37,7 +36,7 @@ pub(crate) fn granted(
     client: ClientId,
     command: &[u8],
 ) -> Option<HostCommand> {
-    if !command.starts_with(HEAD) || state.version < Version::V0_4_0 {
+    if !command.starts_with(HEAD) {
         return None;
     }
     let (head, request) = Request::of(command)?;
@@ -61,19 +60,18 @@ mod tests {
     fn a_grant_counts_only_from_the_administrator_for_its_client_table_and_time() {
         let genesis = genesis(ProtocolName::Pbft, 1);
         let (service, client) = (genesis.service(), |seed| ClientId(key(seed).public()));
-        let counts = |signer, holder, table: Option<&str>, not_after, version| {
-            let state = SystemState { version, time: Timestamp(7), ..SystemState::new(&genesis) };
+        let counts = |signer, holder, table: Option<&str>, not_after| {
+            let state = SystemState { time: Timestamp(7), ..SystemState::new(&genesis) };
             let table = table.map(String::from);
             let grant = Grant::sign(&key(signer), service, client(holder), table, Timestamp(not_after));
             let command = Request::Describe("beds".into()).after(&grant.head());
             granted(&state, service, client(50), &command).is_some()
         };
-        assert!(counts(ADMINISTRATOR, 50, Some("beds"), 7, Version::V0_4_0));
-        assert!(!counts(50, 50, Some("beds"), 7, Version::V0_4_0));
-        assert!(!counts(ADMINISTRATOR, 51, Some("beds"), 7, Version::V0_4_0));
-        assert!(!counts(ADMINISTRATOR, 50, Some("wards"), 7, Version::V0_4_0));
-        assert!(!counts(ADMINISTRATOR, 50, None, 7, Version::V0_4_0));
-        assert!(!counts(ADMINISTRATOR, 50, Some("beds"), 6, Version::V0_4_0));
-        assert!(!counts(ADMINISTRATOR, 50, Some("beds"), 7, Version::V0_3_0));
+        assert!(counts(ADMINISTRATOR, 50, Some("beds"), 7));
+        assert!(!counts(50, 50, Some("beds"), 7));
+        assert!(!counts(ADMINISTRATOR, 51, Some("beds"), 7));
+        assert!(!counts(ADMINISTRATOR, 50, Some("wards"), 7));
+        assert!(!counts(ADMINISTRATOR, 50, None, 7));
+        assert!(!counts(ADMINISTRATOR, 50, Some("beds"), 6));
     }
 }

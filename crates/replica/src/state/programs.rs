@@ -14,9 +14,9 @@
 //! A release has no effect if a command lies between s and r. So the new program executes no command that the
 //! old one has answered. Until slot r, the old program may continue instead.
 //!
-//! From release 0.4.0 on, the migrations of p are a task that needs a [confirmation](crate::confirmation). If
-//! they are the culprit of an abort, the log *cancels* the release: it names the old program again, and the
-//! checkpoint after the abort has the application's state after s.
+//! The migrations of p are a task that needs a [confirmation](crate::confirmation). If they are the culprit
+//! of an abort, the log *cancels* the release: it names the old program again, and the checkpoint after the
+//! abort has the application's state after s.
 
 use std::fmt;
 

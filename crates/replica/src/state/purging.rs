@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use smr_wire::{Slot, Timestamp};
 
 use crate::parameters::config::{Config, IDLE_MS};
-use crate::parameters::version::Version;
 use crate::state::sessions::StoredReplies;
 use crate::state::staging::Cancellation;
 use crate::state::system::SystemState;
@@ -33,7 +32,7 @@ use crate::state::system::SystemState;
 /// [`IDLE_MS`] apart, since a faulty replica may ask without end.
 const PROMPT_CHECKPOINTS: u16 = 256;
 
-/// Part of the replicated state from release 0.4.0 on. Its times are steady ones.
+/// Part of the replicated state. Its times are steady ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Purging {
     /// The number of the last order.
@@ -106,7 +105,7 @@ impl Purging {
     }
 
     /// Whether no slot has counted as a change yet. The first one must, since the state may come from a
-    /// backup or an earlier release.
+    /// backup or a conversion.
     pub(crate) fn is_blank(&self) -> bool {
         self.last_change == Timestamp(0)
     }
@@ -120,7 +119,7 @@ impl SystemState {
     /// Notes that the admitted slot may change the application's state, or end a call.
     pub(crate) fn note_change(&mut self) {
         // Skipped slots at the beginning of a log have no time yet, so their purge would be due at once.
-        if self.version >= Version::V0_4_0 && self.time > Timestamp(0) {
+        if self.time > Timestamp(0) {
             self.purging.last_change = self.steady_time();
             self.purging.first_change.get_or_insert(self.purging.last_change);
         }
@@ -178,10 +177,7 @@ impl SystemState {
             return;
         }
         self.sessions.purge(&purge.replies);
-        self.settling
-            .faults_mut()
-            .chain(self.confirmation.faults_mut())
-            .for_each(|fault| fault.kind.drop_keys());
+        self.confirmation.faults_mut().for_each(|fault| fault.kind.drop_keys());
         if let Some(Cancellation::Failed { why, .. }) = &mut self.staging.cancelled {
             "a purge has erased the reason".clone_into(why);
         }

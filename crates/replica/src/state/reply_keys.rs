@@ -40,7 +40,7 @@ impl Announcement {
         let claim = Claim { key: self.key, statement: holder.statement(), signature: self.possession };
         let counts = list.keys.get(holder.member.index()) == Some(&None)
             && !list.keys.contains(&Some(self.key))
-            && verifier.verify_certificate(&[claim]);
+            && verifier.verify_all(&[claim]);
         counts.then(|| {
             list.keys[holder.member.index()] = Some(self.key);
             list

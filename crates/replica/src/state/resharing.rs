@@ -21,23 +21,21 @@ use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 use crate::genesis::Genesis;
 use crate::membership::reconfiguration::Reconfiguration;
 use crate::membership::secrets::Secrets;
-use crate::parameters::version::Version;
 use crate::state::configuration::Configuration;
 use crate::state::sessions::LogPosition;
 use crate::state::system::SystemState;
 
-/// Part of the state since [`crate::Version::V0_2_0`].
+/// Part of the replicated state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct ResharingState {
     /// The last order that the log has accepted.
     pub order: Option<Box<Reconfiguration>>,
     /// The order with which the members began who accepted that one. Lagging members need it until the next
-    /// ones begin. The state has it at its end.
-    #[borsh(skip)]
+    /// ones begin.
     pub order_before: Option<Box<Reconfiguration>>,
     /// The number of a configuration, and the statement about the state with which it began; see
-    /// [`smr_consensus::Group::opening`]. That state itself does not contain it, and the first
-    /// configuration and those of release 0.1.0 have none.
+    /// [`smr_consensus::Group::opening`]. That state itself does not contain it, and a configuration that
+    /// began without a statement, such as the first, has none.
     pub opening: Option<(ConfigurationNumber, Option<Digest>)>,
     /// Number of resharings that have ended.
     pub reshared: u32,
@@ -101,9 +99,8 @@ impl SystemState {
             let is_new = |(place, key): &(u16, &PublicKey)| old.get(usize::from(*place)) != Some(*key);
             let joined = (0..).zip(&new).filter(is_new).map(|(place, _)| place).collect();
             let receivers = self.take_receivers(&joined);
-            // A successor may have the share of the member that it replaces.
-            let barred = if self.version < Version::V0_4_0 { joined } else { BTreeSet::new() };
-            self.reshare(barred, receivers, genesis);
+            // A successor may have the share of the member that it replaces, so it may deal.
+            self.reshare(BTreeSet::new(), receivers, genesis);
             self.issue_endpoints(genesis);
         } else if let Some(endpoints) = &self.endpoints
             && endpoints.model != self.configurations.current().model_for_clients(genesis)

@@ -6,9 +6,9 @@
 //! slot ends.
 //!
 //! Every client may open sessions. So a new session takes the room of an idle one, and is refused with a
-//! certified [`Refusal::Full`] if there is none. The version of the service determines which session is idle;
-//! see [`room`]. Replayed requests do no harm: an old opening makes at most a session that soon gives way,
-//! and a repeated command does not count as use.
+//! certified [`Refusal::Full`] if there is none. [`room`] determines which session is idle. Replayed
+//! requests do no harm: an old opening makes at most a session that soon gives way, and a
+//! repeated command does not count as use.
 
 pub mod room;
 
@@ -24,7 +24,6 @@ use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Times
 
 use self::room::Use;
 use crate::parameters::config::Config;
-use crate::parameters::version::Version;
 use crate::state::sections;
 use crate::state::shared::Shared;
 
@@ -196,15 +195,6 @@ impl Sessions {
         }
     }
 
-    /// Replaces the stored outcome of a command, on which replicas differed.
-    pub fn correct(&mut self, client: ClientId, about: CommandId, outcome: &Outcome, config: &Config) {
-        if let Some(session) =
-            self.sessions.get_mut(&about.session).filter(|session| session.client == client)
-        {
-            session.change().correct(about.number, outcome, config.session_reply_bytes());
-        }
-    }
-
     /// The outcome of a command that was admitted before. Called in the same order as [`Sessions::ended`].
     pub fn outcome(&self, session: SessionId, number: RequestNumber) -> Outcome {
         let leaving = self.leaving.get(&session).map(|(_, session)| session);
@@ -218,8 +208,7 @@ impl Sessions {
         self.sessions.get(&session).is_some_and(|session| matches!(session.ended.get(&number), Some(None)))
     }
 
-    /// It includes outcomes that had no room, since their sizes may differ between replicas until the log
-    /// corrects them.
+    /// It includes outcomes that had no room.
     pub(crate) fn stored_replies(&self) -> StoredReplies {
         let used = self.iter().filter(|session| !session.ended.is_empty());
         used.map(|session| (session.id, session.ended.keys().copied().collect())).collect()
@@ -305,20 +294,25 @@ pub struct Opening {
     pub fresh: SessionId,
 }
 
-/// A slot, with the agreed time and the version there.
+/// A slot, with the agreed time there.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogPosition {
     pub slot: Slot,
     pub now: Timestamp,
-    pub version: Version,
 }
 
 impl Session {
-    fn correct(&mut self, number: RequestNumber, outcome: &Outcome, bytes_max: u64) {
-        if let Some(before) = self.ended.remove(&number) {
-            self.reply_bytes -= before.as_deref().map_or(0, bytes_of);
-            self.remember(number, outcome, bytes_max);
-        }
+    pub fn id(&self) -> SessionId {
+        self.id
+    }
+
+    pub fn client(&self) -> ClientId {
+        self.client
+    }
+
+    /// The agreed time up to which the session does not give way.
+    pub fn active_until(&self) -> Timestamp {
+        self.last_use.ends().0
     }
 
     fn remember(&mut self, number: RequestNumber, outcome: &Outcome, bytes_max: u64) {
@@ -344,14 +338,12 @@ impl Session {
 /// The id of the session that entry `index` of a slot opens. `history` covers the log up to that slot.
 ///
 /// A service whose disks were all set back uses slots again without knowing it, and clients still hold
-/// sessions of the lost slots. So from [`Version::V0_3_0`] on, the ids of a slot begin at an offset that
-/// depends on its history. The offset also shows that version to the client; see [`SessionId::is_of_0_3`].
-pub(crate) fn fresh_id(place: LogPosition, history: &Digest, index: u16) -> SessionId {
-    const LEAST: u16 = SessionId::INDEX_MIN_0_3;
-    const _: () = assert!(BATCH_ENTRIES_MAX <= LEAST as usize, "earlier ids must have lower indices");
+/// sessions of the lost slots. So the ids of a slot begin at an offset that depends on its history.
+pub(crate) fn fresh_id(slot: Slot, history: &Digest, index: u16) -> SessionId {
+    const LEAST: u16 = SessionId::INDEX_MIN;
     let offsets = u16::try_from((1 << 16) - BATCH_ENTRIES_MAX).expect("a batch has entries") - LEAST;
     let offset = LEAST + u16::from_le_bytes([history.0[0], history.0[1]]) % offsets;
-    SessionId::opened(place.slot, if place.version < Version::V0_3_0 { index } else { offset + index })
+    SessionId::opened(slot, offset + index)
 }
 
 /// Commands up to this number are no longer accepted, or their outcomes no longer stored.
@@ -376,18 +368,14 @@ pub(crate) mod tests {
     const CLIENT: ClientId = ClientId(PublicKey([1; 32]));
 
     fn with_session(window: u16) -> (Sessions, SessionId) {
-        with_session_at(at(0), window)
-    }
-
-    fn with_session_at(place: LogPosition, window: u16) -> (Sessions, SessionId) {
         let mut sessions = Sessions::default();
         let opening = Opening { nonce: 7, window, fresh: SessionId(100) };
-        let id = sessions.open(CLIENT, opening, place, &Config::default()).expect("room");
+        let id = sessions.open(CLIENT, opening, at(0), &Config::default()).expect("room");
         (sessions, id)
     }
 
     pub(super) fn at(now_ms: u64) -> LogPosition {
-        LogPosition { slot: Slot(1), now: Timestamp(now_ms), version: Version::LATEST }
+        LogPosition { slot: Slot(1), now: Timestamp(now_ms) }
     }
 
     fn client(number: u8) -> ClientId {
@@ -420,23 +408,15 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn from_release_0_3_0_on_a_slot_gives_other_ids_in_another_history() {
+    fn a_slot_gives_other_ids_in_another_history() {
         let last = u16::try_from(BATCH_ENTRIES_MAX - 1).expect("small");
-        let id = |version, history, index| {
-            fresh_id(LogPosition { version, ..at(0) }, &Digest([history; 32]), index)
-        };
-        assert_eq!(id(Version::V0_2_0, 7, 3), SessionId::opened(Slot(1), 3));
-        assert!(!id(Version::V0_2_0, 7, last).is_of_0_3());
-        assert_ne!(id(Version::V0_3_0, 7, 3), id(Version::V0_3_0, 8, 3));
-        assert_eq!(id(Version::V0_3_0, 255, 3), SessionId::opened(Slot(1), 49_154), "stored logs rely on it");
+        let id = |history, index| fresh_id(Slot(1), &Digest([history; 32]), index);
+        assert_ne!(id(7, 3), id(8, 3));
+        assert_eq!(id(255, 3), SessionId::opened(Slot(1), 49_154), "stored logs rely on it");
         for history in 0..=u8::MAX {
-            let [first, last] = [0, last].map(|index| id(Version::V0_3_0, history, index));
-            assert!(first.is_of_0_3() && last.is_of_0_3());
-            assert!(
-                SessionId::opened(Slot(1), 0) <= first
-                    && first < last
-                    && last < SessionId::opened(Slot(2), 0)
-            );
+            let [first, last] = [0, last].map(|index| id(history, index));
+            assert!(SessionId::opened(Slot(1), SessionId::INDEX_MIN) <= first);
+            assert!(first < last && last < SessionId::opened(Slot(2), 0));
         }
     }
 
@@ -571,105 +551,46 @@ pub(crate) mod tests {
         assert_eq!(sessions.outcome(id, RequestNumber(16)), Outcome::Refused(Refusal::Stale));
     }
 
-    /// How sessions give way under that release. The tests of `room` have the later rule.
-    mod release_0_1_0 {
-        use super::*;
-
-        fn at(now_ms: u64) -> LogPosition {
-            LogPosition { version: Version::V0_1_0, ..super::at(now_ms) }
-        }
-
-        fn admit(sessions: &mut Sessions, id: SessionId, number: u64) -> Verdict {
-            sessions.admit(CLIENT, id, RequestNumber(number), at(0), &tight())
-        }
-
-        #[test]
-        fn beyond_the_limits_sessions_without_commands_go_first_and_then_those_idle_for_long() {
-            let (mut sessions, first) = with_session_at(at(0), 4);
-            assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
-            let second = sessions.open(CLIENT, opening(8, 101), at(0), &tight()).expect("room");
-            let third = sessions.open(CLIENT, opening(9, 102), at(0), &tight()).expect("the second goes");
-            assert_eq!(admit(&mut sessions, second, 1), GONE);
-            assert_eq!(admit(&mut sessions, third, 1), Verdict::Run);
-            let full = Err(Refusal::Full);
-            assert_eq!(sessions.open(CLIENT, opening(10, 103), at(100), &tight()), full, "both are in use");
-            assert!(sessions.open(client(2), opening(1, 104), at(100), &tight()).is_ok());
-            assert!(
-                sessions.open(client(3), opening(1, 105), at(100), &tight()).is_ok(),
-                "in place of client 2"
-            );
-            let first_of_3 = sessions.admit(client(3), SessionId(105), RequestNumber(1), at(100), &tight());
-            assert_eq!(first_of_3, Verdict::Run);
-            assert_eq!(sessions.open(client(4), opening(1, 106), at(100), &tight()), full);
-            assert!(
-                sessions.open(client(4), opening(1, 106), at(101), &tight()).is_ok(),
-                "the first was idle"
-            );
-            assert_eq!(admit(&mut sessions, first, 2), GONE);
-            assert_eq!((sessions.len(), sessions.by_use.len()), (3, 3));
-        }
-
-        #[test]
-        fn old_requests_that_come_again_neither_take_room_nor_keep_it() {
-            let (mut sessions, id) = with_session_at(at(0), 4);
-            assert_eq!(admit(&mut sessions, id, 5), Verdict::Run);
-            // Old openings of the same client and of others, which have had their sessions long ago.
-            for nonce in 20..40 {
-                let _ = sessions.open(CLIENT, opening(nonce, 200 + nonce), at(50), &tight());
-                let _ = sessions.open(client(2), opening(nonce, 300 + nonce), at(50), &tight());
-            }
-            assert_eq!(sessions.len(), 3);
-            let late = at(90);
-            assert_eq!(sessions.admit(CLIENT, id, RequestNumber(5), late, &tight()), Verdict::Repeat);
-            assert_eq!(sessions.admit(CLIENT, id, RequestNumber(1), late, &tight()), STALE);
-            assert_eq!(sessions.open(CLIENT, opening(7, 500), at(90), &tight()), Ok(id));
-            for newcomer in [5, 6] {
-                let fresh = SessionId(600 + u64::from(newcomer));
-                sessions.open(client(newcomer), opening(1, fresh.0), at(90), &tight()).expect("room");
-                sessions.admit(client(newcomer), fresh, RequestNumber(1), late, &tight());
-            }
-            assert!(sessions.open(client(7), opening(1, 700), at(101), &tight()).is_ok());
-            assert_eq!(admit(&mut sessions, id, 6), GONE, "only what is executed keeps a session");
-        }
-
-        #[test]
-        fn a_session_that_was_given_up_repeats_outcomes_until_that_slot_has_ended() {
-            let config = Config { client_sessions_max: 1, ..tight() };
-            let (mut sessions, id) = with_session_at(at(0), 4);
-            assert_eq!(admit(&mut sessions, id, 1), Verdict::Run);
-            let place = LogPosition { slot: Slot(7), ..at(101) };
-            assert_eq!(sessions.open(CLIENT, opening(8, 200), place, &config), Ok(SessionId(200)));
-            assert_eq!(admit(&mut sessions, id, 1), GONE);
-            // Slots before it end later than it is admitted; repeats in them are owed an outcome.
-            sessions.ended(id, RequestNumber(1), &answer("x"), &config);
-            sessions.end_slot(Slot(6));
-            assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("x"));
-            sessions.end_slot(Slot(7));
-            assert_eq!(sessions.outcome(id, RequestNumber(1)), Outcome::Refused(Refusal::Stale));
-        }
-
-        #[test]
-        fn of_two_sessions_of_a_client_the_one_that_stays_is_found_by_its_nonce() {
-            let (mut sessions, first) = with_session_at(at(0), 4);
-            let second = sessions.open(CLIENT, opening(8, 200), at(0), &tight()).expect("room");
-            assert_eq!(admit(&mut sessions, first, 1), Verdict::Run);
-            assert_eq!(sessions.open(CLIENT, opening(9, 300), at(0), &tight()), Ok(SessionId(300)));
-            assert_eq!(sessions.open(CLIENT, opening(7, 400), at(0), &tight()), Ok(first));
-            assert_eq!(admit(&mut sessions, second, 1), GONE, "it had no command, so it was the one to go");
-        }
+    #[test]
+    fn old_requests_that_come_again_keep_no_session_active() {
+        let (mut sessions, id) = with_session(4);
+        assert_eq!(admit(&mut sessions, id, 5), Verdict::Run);
+        let before = sessions.clone();
+        assert_eq!(sessions.admit(CLIENT, id, RequestNumber(5), at(90), &tight()), Verdict::Repeat);
+        assert_eq!(sessions.admit(CLIENT, id, RequestNumber(1), at(90), &tight()), STALE);
+        assert_eq!(sessions.open(CLIENT, opening(7, 500), at(90), &tight()), Ok(id));
+        assert_eq!(sessions, before);
     }
 
     #[test]
-    fn a_correction_replaces_a_stored_outcome_of_its_own_client_and_frees_its_room() {
+    fn a_session_that_was_given_up_repeats_outcomes_until_that_slot_has_ended() {
+        let (mut sessions, id) = with_session(4);
+        assert_eq!(admit(&mut sessions, id, 1), Verdict::Run);
+        sessions.close(CLIENT, id, Slot(7));
+        assert_eq!(admit(&mut sessions, id, 1), GONE);
+        // Slots before it end later than it is admitted; repeats in them are owed an outcome.
+        sessions.ended(id, RequestNumber(1), &answer("x"), &tight());
+        sessions.end_slot(Slot(6));
+        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("x"));
+        sessions.end_slot(Slot(7));
+        assert_eq!(sessions.outcome(id, RequestNumber(1)), Outcome::Refused(Refusal::Stale));
+    }
+
+    #[test]
+    fn of_two_sessions_of_a_client_the_one_that_stays_is_found_by_its_nonce() {
+        let (mut sessions, first) = with_session(4);
+        let second = sessions.open(CLIENT, opening(8, 200), at(0), &tight()).expect("room");
+        sessions.close(CLIENT, second, Slot(1));
+        assert_eq!(sessions.open(CLIENT, opening(7, 300), at(0), &tight()), Ok(first));
+        assert_eq!(sessions.open(CLIENT, opening(8, 400), at(0), &tight()), Ok(SessionId(400)));
+    }
+
+    #[test]
+    fn a_purge_drops_a_stored_outcome_and_frees_its_room() {
         let config = Config { session_reply_bytes_max: 10, ..Config::default() };
         let (mut sessions, id) = with_session(4);
         let about = |number| CommandId { session: id, number: RequestNumber(number) };
         sessions.ended(id, RequestNumber(1), &answer("0123456789"), &config);
-        sessions.correct(client(2), about(1), &answer("other"), &config);
-        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("0123456789"));
-        sessions.correct(CLIENT, about(1), &answer("right"), &config);
-        sessions.ended(id, RequestNumber(2), &answer("fits!"), &config);
-        assert_eq!(sessions.outcome(id, RequestNumber(1)), answer("right"));
         assert!(!sessions.lacks_outcome(about(1)));
         sessions.purge(&sessions.stored_replies());
         assert!(sessions.lacks_outcome(about(1)) && sessions.iter().all(|session| session.reply_bytes == 0));

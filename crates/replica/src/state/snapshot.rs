@@ -3,25 +3,23 @@
 //!
 //! ```text
 //!   digest of a checkpoint = H(number of sections, root of their tree)
-//!   sections: system state | sessions | idempotency keys | the application's host | the application
+//!   sections: system state | sessions | idempotency keys | logins | the application's host | the application
 //! ```
 //!
-//! Each session has sections of its own. Keys have sections from release 0.3.0 on. Chunks of tables share
-//! memory with the application until it writes to them. So a snapshot costs only what has changed since.
+//! Each session has sections of its own. Chunks of tables share memory with the application until it writes
+//! to them. So a snapshot costs only what has changed since.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, merkle};
 
-use crate::genesis::Genesis;
-use crate::parameters::version::{Outdated, Version};
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::sections::sections_of;
 use crate::state::sessions::Sessions;
 use crate::state::state_size::StateSize;
 use crate::state::system::SystemState;
-use crate::state::web::Logins;
+pub use crate::state::system::stored::Unreadable;
 
 /// A snapshot, with the Merkle tree that proves each section.
 #[derive(Clone, Debug)]
@@ -43,9 +41,7 @@ pub fn digest(count: u32, root: &Digest) -> Digest {
 
 /// The number of lists between the system state and the host: sessions, keys and logins. The first value of
 /// each ends with the number of its further values, in 64 bits. So a tool can skip them.
-pub fn lists(version: Version) -> usize {
-    1 + usize::from(version >= Version::V0_3_0) + usize::from(version >= Version::V0_4_0)
-}
+pub const LISTS: usize = 3;
 
 /// Number of a chunk for questions of replicas. Each section takes up [`SECTION_CHUNKS_MAX`] numbers, however
 /// many chunks it has.
@@ -69,12 +65,8 @@ impl Snapshot {
     pub fn new(system: &SystemState, application: Vec<Section>) -> Snapshot {
         let mut sections = sections_of(system);
         sections.extend(system.sessions.sections());
-        if system.version >= Version::V0_3_0 {
-            sections.extend(system.idempotency.sections());
-        }
-        if system.version >= Version::V0_4_0 {
-            sections.extend(system.web.logins.sections());
-        }
+        sections.extend(system.idempotency.sections());
+        sections.extend(system.web.logins.sections());
         sections.extend(application);
         Snapshot::of_sections(sections)
     }
@@ -131,28 +123,23 @@ impl Snapshot {
         &chunks[index + chunks.len() - self.ends[section]]
     }
 
-    /// The system state of the service with this genesis, and the chunks of the application.
+    /// The number with which the system state begins; see [`crate::FORMAT`]. `None` if there is none.
+    pub fn format(&self) -> Option<u16> {
+        let (bytes, _) = Chunk::split_others(&Section::flat(&self.sections))?;
+        bytes.first_chunk().copied().map(u16::from_le_bytes)
+    }
+
+    /// The system state, and the chunks of the application.
     ///
     /// # Errors
-    /// The chunks are no valid state. If they are certified, this replica runs another version of the program
-    /// than the others.
-    pub fn read(&self, genesis: &Genesis) -> Result<(SystemState, Vec<Chunk>), Unreadable> {
+    /// The chunks are no valid state, or one of another format.
+    pub fn read(&self) -> Result<(SystemState, Vec<Chunk>), Unreadable> {
         let chunks = Section::flat(&self.sections);
         let (bytes, others) = Chunk::split_others(&chunks).ok_or("it ends too soon".to_owned())?;
-        // The version stands first, so that it is found whatever else a later one has changed.
-        if let Ok(version) = Version::deserialize(&mut &bytes[..]) {
-            version.followed()?;
-        }
-        let mut system = SystemState::read(&bytes, genesis).map_err(|error| error.to_string())?;
+        let mut system = SystemState::read(&bytes)?;
         let (sessions, others) = Sessions::read(others)?;
-        let (idempotency, mut application) = if system.version >= Version::V0_3_0 {
-            IdempotencyKeys::read(others)?
-        } else {
-            (IdempotencyKeys::default(), others)
-        };
-        if system.version >= Version::V0_4_0 {
-            (system.web.logins, application) = Logins::read(application)?;
-        }
+        let (idempotency, others) = IdempotencyKeys::read(others)?;
+        let application = system.web.read_logins(others)?;
         let size = StateSize::new(&system, state_bytes(application));
         Ok((SystemState { sessions, idempotency, size, ..system }, application.to_vec()))
     }
@@ -175,12 +162,9 @@ impl Snapshot {
         self.sections.iter().map(length).collect()
     }
 
-    /// Restores a snapshot and its certificate from disk.
-    pub fn of_kept(
-        header: &[u8],
-        chunks: Vec<Chunk>,
-        genesis: &Genesis,
-    ) -> Result<(CheckpointCertificate, Snapshot), NoState> {
+    /// Restores a snapshot and its certificate from disk. It decodes no chunk, so the snapshot may have any
+    /// [format](Snapshot::format).
+    pub fn of_kept(header: &[u8], chunks: Vec<Chunk>) -> Result<(CheckpointCertificate, Snapshot), NoState> {
         let Header { certificate, lengths } =
             smr_wire::decode(header, header.len()).map_err(|error| NoState::Foreign(error.to_string()))?;
         let fits = lengths.iter().all(|length| (1..=SECTION_CHUNKS_MAX).contains(&usize::from(*length)));
@@ -193,33 +177,15 @@ impl Snapshot {
         if state.digest() != certificate.checkpoint.digest {
             return Err(NoState::Changed);
         }
-        state.read(genesis).map_err(|error| NoState::Foreign(error.to_string()))?;
         Ok((certificate, state))
-    }
-}
-
-/// Reason why this program cannot continue from a certified state.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Unreadable {
-    /// It is of a service that behaves by a later version.
-    #[error(transparent)]
-    Outdated(#[from] Outdated),
-    /// It is no state here, in words.
-    #[error("{0}")]
-    Foreign(String),
-}
-
-impl From<String> for Unreadable {
-    fn from(why: String) -> Unreadable {
-        Unreadable::Foreign(why)
     }
 }
 
 /// Reason why a snapshot on disk cannot be used.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoState {
-    /// The snapshot is certified, but this version of the program cannot read it.
-    #[error("the snapshot was written by another version of this program: {0}")]
+    /// This program cannot read the snapshot.
+    #[error("the snapshot was written by another version of SMRCloud: {0}")]
     Foreign(String),
     /// The snapshot differs from the certified one.
     #[error("the snapshot differs from its certificate; memory may have failed before it was written")]

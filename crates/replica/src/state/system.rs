@@ -18,7 +18,6 @@ use crate::genesis::Genesis;
 use crate::membership::readmission_certificate::ReadmissionCertificate;
 use crate::membership::reconfiguration::{Misfit, Reconfiguration};
 use crate::membership::zone::ZoneReadmission;
-use crate::parameters::version::Version;
 use crate::state::adoption::Adoption;
 use crate::state::configuration::{Configuration, Configurations};
 use crate::state::confirmation::{Confirm, Confirmation, Doubt};
@@ -31,8 +30,6 @@ use crate::state::reply_keys::{Announcement, Holder};
 use crate::state::resharing::ResharingState;
 use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
-use crate::state::settling::waits::Overdue;
-use crate::state::settling::{Report, Settled, Settling};
 use crate::state::staging::{StageVote, Staging};
 use crate::state::state_size::StateSize;
 use crate::state::timers::TimerControl;
@@ -41,8 +38,6 @@ use crate::state::web::{KeyReport, Web};
 /// Equal on all correct replicas that have admitted the same slots. `stored` has the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SystemState {
-    /// Version of the service's behaviour. An ordered command raises it.
-    pub version: Version,
     /// The last slot admitted.
     pub slot: Slot,
     /// Agreed time. Only an [order](crate::orders::time) sets it back.
@@ -63,12 +58,11 @@ pub struct SystemState {
     pub size: StateSize,
     pub parked: Parked,
     pub configurations: Configurations,
-    pub settling: Settling,
     pub programs: Programs,
     pub resharing: ResharingState,
     pub rights: Rights,
     pub erasure: Erasure,
-    /// Commands of clients that were admitted for execution, since the rules of release 0.3.0.
+    /// Commands of clients that were admitted for execution.
     pub commands: u64,
     pub adoption: Adoption,
     pub timers: TimerControl,
@@ -98,10 +92,6 @@ pub enum SystemCommand {
     Fill {
         end: Slot,
     } = 1,
-    /// Commands begin whose agreed time has come; see [`smr_app::SlotWork::timers`]. Up to release 0.3.0.
-    Timers {
-        end: Slot,
-    } = 2,
     /// The author has a new incarnation.
     Rejoin(ReadmissionCertificate) = 3,
     /// The dealing of the author's trusted core.
@@ -111,14 +101,10 @@ pub enum SystemCommand {
     Renew {
         issued: Timestamp,
     } = 5,
-    /// The author's result of a command that differs between replicas, or does not end.
-    Report(Box<Report>) = 7,
     /// The author has a new incarnation, according to the supervisor of its zone.
     RejoinInZone(Box<ZoneReadmission>) = 10,
     /// The author has erased its earlier shares, and has a key for its next one.
     NextKey(NextKey) = 16,
-    /// Cases are to be decided without their last reports.
-    Overdue(Overdue) = 17,
     /// The size of the checkpoint after slot `last` is outdated at the author; see [`crate::state_size`].
     Resized {
         last: Slot,
@@ -131,7 +117,8 @@ pub enum SystemCommand {
     /// n-f replicas have equal results; see [`crate::confirmation`].
     Confirm(Confirm) = 20,
     Doubt(Doubt) = 21,
-    /// The author cannot reach a confirmed result, and needs a later checkpoint than that after slot `last`.
+    /// The author needs a later checkpoint than that after slot `last`: its results differ from those of the
+    /// others, or its state has no certificate.
     Repair {
         last: Slot,
     } = 22,
@@ -160,11 +147,10 @@ pub const SYSTEM_COMMAND_BYTES_MAX: usize = SYSTEM_ENTRY_BYTES_MAX - 128;
 impl SystemState {
     /// The first state of a service.
     pub fn new(genesis: &Genesis) -> SystemState {
-        let (version, configurations) = (genesis.version(), Configurations::new(genesis));
+        let configurations = Configurations::new(genesis);
         // No state precedes the first configuration, so there is no statement about one.
-        let opening = (version >= Version::V0_2_0).then(|| (configurations.number(), None));
+        let opening = Some((configurations.number(), None));
         SystemState {
-            version,
             slot: Slot(0),
             time: Timestamp(0),
             history: genesis.service().0,
@@ -178,7 +164,6 @@ impl SystemState {
             size: StateSize::default(),
             parked: Parked::default(),
             configurations,
-            settling: Settling::default(),
             programs: Programs::default(),
             resharing: ResharingState { opening, ..ResharingState::default() },
             rights: Rights::default(),
@@ -195,7 +180,7 @@ impl SystemState {
     }
 
     pub fn place(&self) -> LogPosition {
-        LogPosition { slot: self.slot, now: self.time, version: self.version }
+        LogPosition { slot: self.slot, now: self.time }
     }
 
     /// The next configuration, for an order in the current slot to change.
@@ -234,12 +219,6 @@ impl SystemState {
         self.results = Digest::of("SMRCLOUD-RESULTS-V1", &parts);
     }
 
-    /// Resets the digest of results, after replicas had different ones. `history` covers the log up to
-    /// the executed slot.
-    pub fn reset_results(&mut self, history: &Digest) {
-        self.results = Digest::of("SMRCLOUD-SETTLED-V1", &[&history.0]);
-    }
-
     /// Applies a command of `author`. `None` if it has no effect now.
     pub fn apply(
         &mut self,
@@ -250,10 +229,6 @@ impl SystemState {
     ) -> Option<Applied> {
         let command = match smr_wire::decode(payload, SYSTEM_COMMAND_BYTES_MAX).ok()? {
             SystemCommand::Fill { .. } => return Some(Applied::Fill),
-            SystemCommand::Timers { .. } => {
-                return (self.version < Version::V0_4_0).then_some(Applied::Timers);
-            }
-            SystemCommand::TimerCredit { .. } if self.version < Version::V0_4_0 => return None,
             SystemCommand::TimerCredit { total: 0, .. } => return Some(Applied::TimerLag),
             SystemCommand::TimerCredit { total, .. } => {
                 return self.timers.credit(author, total, rules.group).map(Applied::TimerBudget);
@@ -271,7 +246,6 @@ impl SystemState {
                 return self.announce(author, next, genesis).then_some(Applied::NextKey);
             }
             SystemCommand::ReplyKey(announced) => return self.add_reply_key(author, announced, rules),
-            SystemCommand::Resized { .. } if self.version < Version::V0_3_0 => return None,
             SystemCommand::Resized { last } => {
                 let voters = self.size.vote(author, last);
                 return (voters >= rules.group.one_correct()).then_some(Applied::Checkpoint);
@@ -312,20 +286,6 @@ impl SystemState {
                 self.adoption.withdraw(author);
                 return (last == self.size.slot() && self.confirmation.repair(author, self.time))
                     .then_some(Applied::Checkpoint);
-            }
-            SystemCommand::Report(_) | SystemCommand::Overdue(_)
-                if self.configurations.current().config(genesis).confirm > 0 =>
-            {
-                return None;
-            }
-            SystemCommand::Report(_) if self.version < Version::V0_2_0 => return None,
-            SystemCommand::Report(report) => {
-                let settled = self.settling.report(author, *report, self.place(), rules.group);
-                return settled.map(|settled| Applied::Settled(vec![settled]));
-            }
-            SystemCommand::Overdue(overdue) => {
-                let settled = self.settling.overdue(author, overdue, self.place(), rules.group);
-                return (!settled.is_empty()).then_some(Applied::Settled(settled));
             }
             SystemCommand::Ceremony { attempt, command } => self.unattested(attempt, *command)?,
             SystemCommand::Attested(dealing) => self.attested(author, *dealing, rules)?,
@@ -369,7 +329,7 @@ impl SystemState {
     /// belong to the previous members.
     pub fn holder(&self, member: ReplicaId) -> Option<Holder<'_>> {
         let holder = Holder { member, epoch: self.epoch(), shares: self.key.as_ref()? };
-        (self.version >= Version::V0_4_0 && self.resharing.pending.is_none()).then_some(holder)
+        self.resharing.pending.is_none().then_some(holder)
     }
 
     fn add_reply_key(&mut self, author: ReplicaId, key: Announcement, rules: &Rules<'_>) -> Option<Applied> {
@@ -410,7 +370,7 @@ impl SystemState {
     /// # Errors
     /// It may not.
     pub fn may_become(&self, order: &Reconfiguration, genesis: &Genesis) -> Result<(), Misfit> {
-        self.configurations.may_become(order, self.version, genesis)?;
+        self.configurations.may_become(order, genesis)?;
         if self.key.is_none() || self.resharing.pending.is_some() {
             return Err(Misfit::Resharing);
         }
@@ -449,9 +409,7 @@ pub fn history_after(history: &Digest, slot: Slot, batch: &Digest) -> Digest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Applied {
     Fill,
-    /// Timed commands begin with this slot.
-    Timers,
-    /// So many more of them may begin with this slot.
+    /// So many more timed commands may begin with this slot.
     TimerBudget(u16),
     /// The author has fallen behind with them.
     TimerLag,
@@ -471,10 +429,6 @@ pub enum Applied {
     ReplyKey,
     /// The contacts have a new date, and need a new certificate.
     EndpointsRenewed,
-    /// The service behaves by this version from here on. This program may not follow it.
-    Upgraded(Version),
-    /// The log has settled the results of these commands.
-    Settled(Vec<Settled>),
     /// These open slots are closed, each with its result.
     Confirmed(Vec<(Slot, Digest)>),
     /// The open slots have no effect.

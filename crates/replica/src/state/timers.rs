@@ -1,4 +1,4 @@
-//! How many timers may start, from release 0.4.0 on. Replicas grant credit, as receivers do in flow control.
+//! How many timers may start. Replicas grant credit, as receivers do in flow control.
 //!
 //! ```text
 //!   timers are due, and the previous ones have executed

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_app::state::Chunk;
 use smr_consensus::Group;
 use smr_crypto::{Claim, Digest, PublicKey, Verifier};
 use smr_wire::web::{Content, Denial, Identity, LIFE_MS_MAX, Reason, Sealed, Sender, Standing, Visitor};
@@ -29,7 +30,7 @@ use smr_wire::{ServiceId, Timestamp};
 
 pub(crate) use self::key_terms::KeyTerms;
 use self::logins::Login;
-pub(crate) use self::logins::Logins;
+use self::logins::Logins;
 pub use self::policy::{ApiKey, BadPolicy, ISSUERS_MAX, Issuer, LOGIN_MS_MAX, POLICY_BYTES_MAX, Policy};
 use self::provider_keys::Reports;
 pub use self::provider_keys::{KeyReport, ProviderKey};
@@ -87,6 +88,16 @@ pub(crate) struct NoLogin {
 }
 
 impl Web {
+    /// Takes the logins at the start of `chunks`, and returns the chunks after them.
+    ///
+    /// # Errors
+    /// The chunks contain no logins. The text is for people.
+    pub fn read_logins<'a>(&mut self, chunks: &'a [Chunk]) -> Result<&'a [Chunk], String> {
+        let (logins, others) = Logins::read(chunks)?;
+        self.logins = logins;
+        Ok(others)
+    }
+
     pub fn policy(&self) -> Option<&Arc<Policy>> {
         self.policy.as_ref()
     }
@@ -151,7 +162,7 @@ impl Web {
             );
         }
         // This rule does not depend on the state of the verifier.
-        if !verifier.verify_certificate(&[Claim { key, statement: digest, signature: *signature }]) {
+        if !verifier.verify_all(&[Claim { key, statement: digest, signature: *signature }]) {
             return Err(Reason::Invalid.because("the signature of the envelope is not its sender's"));
         }
         Ok(())

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use smr_consensus::ProtocolName;
 use smr_crypto::IdentityKey;
 use smr_crypto::dkg::{DealingSeed, DecryptionKey};
-use smr_replica::{Config, FirstConfiguration, Genesis, Member, Scheduling, Secrets, Version};
+use smr_replica::{Config, FirstConfiguration, Genesis, Member, Scheduling, Secrets};
 
 /// Signs for the administrator.
 pub const ADMINISTRATOR: u8 = 99;
@@ -35,11 +35,6 @@ pub fn secrets(id: u8) -> Secrets {
 
 /// A service that tolerates `faults`. The incarnation of replica `id` has the key of seed `id` + 20.
 pub fn genesis(protocol: ProtocolName, faults: u16) -> Genesis {
-    genesis_at(Version::LATEST, protocol, faults)
-}
-
-/// The same service, if it begins at `version`.
-pub fn genesis_at(version: Version, protocol: ProtocolName, faults: u16) -> Genesis {
     let member = |id: u8| Member {
         identity: key(id).public(),
         channel: key(id + 10).public(),
@@ -48,18 +43,15 @@ pub fn genesis_at(version: Version, protocol: ProtocolName, faults: u16) -> Gene
         address: format!("replica-{id}:1"),
     };
     let size = u8::try_from(protocol.profile().replicas(faults)).expect("few");
-    Genesis::new(
-        FirstConfiguration {
-            name: "test".into(),
-            application: "none".into(),
-            protocol,
-            faults,
-            members: (0..size).map(member).collect(),
-            administrator: key(ADMINISTRATOR).public(),
-            durable: false,
-            scheduling: Scheduling::sequential(),
-            config: Config::default(),
-        },
-        version,
-    )
+    Genesis::new(FirstConfiguration {
+        name: "test".into(),
+        application: "none".into(),
+        protocol,
+        faults,
+        members: (0..size).map(member).collect(),
+        administrator: key(ADMINISTRATOR).public(),
+        durable: false,
+        scheduling: Scheduling::sequential(),
+        config: Config::default(),
+    })
 }

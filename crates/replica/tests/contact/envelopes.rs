@@ -27,7 +27,7 @@ struct Gateway {
 impl Gateway {
     /// Both users have signed in.
     fn new(config: Config) -> Gateway {
-        let mut bench = Bench::under(ProtocolName::Paxos, Version::LATEST, config);
+        let mut bench = Bench::under(ProtocolName::Paxos, config);
         let (service, administrator) = (bench.replica.group().service, key(ADMINISTRATOR));
         let rights = Rights { order: 1, clients: Some([(bench.client.public(), Right::Relay)].into()) };
         bench.handle(Event::Order(NewRights::sign(&administrator, service, rights).into()));
@@ -88,7 +88,14 @@ impl Gateway {
     }
 
     fn end(&mut self, slot: Slot, own: Option<CommandOutcome>, late: Vec<LateOutcome>) {
-        self.bench.handle(Event::Executed { slot, outcomes: vec![own], late, results: vec![], end: None });
+        self.bench.handle(Event::Executed {
+            slot,
+            outcomes: vec![own],
+            late,
+            results: vec![],
+            words: vec![],
+            end: None,
+        });
     }
 
     fn runs(&self) -> u64 {
@@ -118,7 +125,7 @@ fn the_host_gets_the_signer_as_the_caller_and_only_a_call_with_a_key_may_write()
     ] {
         let work = gateway.hold(bytes);
         assert_eq!(work.commands, [HostCommand::of_visitor(&visitor, command)]);
-        assert_eq!(work.rulings.readers.is_empty(), may_write);
+        assert_eq!(work.rules.readers.is_empty(), may_write);
         gateway.end(work.slot, Some(CommandOutcome::Answer(Vec::new())), Vec::new());
     }
 }

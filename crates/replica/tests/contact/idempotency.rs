@@ -6,7 +6,7 @@ use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KEYS_FULL, KeyHeade
 use super::*;
 
 impl Bench {
-    /// A service at the latest version, with two sessions of one client.
+    /// A service with two sessions of one client.
     fn with_sessions(config: Config) -> (Bench, [SessionId; 2]) {
         let mut bench = Bench::new(config);
         let first = bench.open();
@@ -31,17 +31,9 @@ impl Bench {
     fn end_held(&mut self, own: Option<CommandOutcome>, late: Option<LateOutcome>) -> Slot {
         let slot = self.held.take().and_then(|mut held| held.pop_front()).expect("a slot").slot;
         let (outcomes, late) = (vec![own], late.into_iter().collect());
-        self.handle(Event::Executed { slot, outcomes, late, results: vec![], end: None });
+        self.handle(Event::Executed { slot, outcomes, late, results: vec![], words: vec![], end: None });
         slot
     }
-}
-
-#[test]
-fn under_the_rules_of_0_2_0_a_command_with_a_key_never_runs() {
-    let mut bench = Bench::at(Version::V0_2_0, Config::default());
-    let session = bench.open();
-    bench.once(session, 1, "a");
-    assert_eq!((bench.outcomes(), session.is_of_0_3()), (vec![Outcome::Fault(EXPIRED.into())], false));
 }
 
 #[test]
@@ -81,18 +73,16 @@ fn a_refusal_for_lack_of_room_brings_the_checkpoint_that_frees_it() {
 }
 
 #[test]
-fn an_acknowledgement_never_runs_and_frees_room_from_0_4_0_on() {
-    let (ran, full) = (Outcome::Answer(b"x".to_vec()), Outcome::Fault(KEYS_FULL.into()));
-    for (version, last) in [(Version::V0_3_0, &full), (Version::V0_4_0, &ran)] {
-        let mut bench = Bench::at(version, Config { idempotency_bytes_max: 1024, ..Config::default() });
-        let session = bench.open();
-        bench.once(session, 1, "a");
-        let done = smr_wire::encode(&Acknowledgement { key: IdempotencyKey::of(b"a"), kept_ms: 1000 });
-        bench.keyed(session, 2, KeyHeader::acknowledging().before(&done));
-        bench.once(session, 3, "b");
-        assert_eq!(bench.outcomes(), [ran.clone(), Outcome::Fault(EXPIRED.into()), ran.clone()]);
-        bench.clock = bench.clock.plus_ms(5000);
-        (4..=5).for_each(|number| bench.once(session, number, "c"));
-        assert_eq!(bench.outcomes().last(), Some(last));
-    }
+fn an_acknowledgement_never_runs_and_frees_room() {
+    let ran = Outcome::Answer(b"x".to_vec());
+    let mut bench = Bench::new(Config { idempotency_bytes_max: 1024, ..Config::default() });
+    let session = bench.open();
+    bench.once(session, 1, "a");
+    let done = smr_wire::encode(&Acknowledgement { key: IdempotencyKey::of(b"a"), kept_ms: 1000 });
+    bench.keyed(session, 2, KeyHeader::acknowledging().before(&done));
+    bench.once(session, 3, "b");
+    assert_eq!(bench.outcomes(), [ran.clone(), Outcome::Fault(EXPIRED.into()), ran.clone()]);
+    bench.clock = bench.clock.plus_ms(5000);
+    (4..=5).for_each(|number| bench.once(session, number, "c"));
+    assert_eq!(bench.outcomes().last(), Some(&ran));
 }

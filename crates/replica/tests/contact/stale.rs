@@ -7,8 +7,8 @@ use super::*;
 const STALE: SessionId = SessionId(0xfe00_0000_0000_0007);
 
 impl Bench {
-    fn builtin(protocol: ProtocolName, version: Version) -> Bench {
-        let mut bench = Bench::under(protocol, version, Config::default());
+    fn builtin(protocol: ProtocolName) -> Bench {
+        let mut bench = Bench::under(protocol, Config::default());
         bench.replica.set_builtin();
         bench
     }
@@ -30,7 +30,7 @@ impl Bench {
 
 #[test]
 fn a_stale_read_needs_no_session_but_a_state_at_rest_and_a_right() {
-    let mut bench = Bench::builtin(ProtocolName::Paxos, Version::LATEST);
+    let mut bench = Bench::builtin(ProtocolName::Paxos);
     assert!(bench.reads_stale());
     let session = bench.open();
     bench.held = Some(VecDeque::new());
@@ -43,15 +43,14 @@ fn a_stale_read_needs_no_session_but_a_state_at_rest_and_a_right() {
 }
 
 #[test]
-fn only_an_upgraded_built_in_application_on_machines_that_do_not_lie_has_stale_reads() {
-    assert!(!Bench::builtin(ProtocolName::Paxos, Version::V0_3_0).reads_stale());
-    assert!(!Bench::builtin(ProtocolName::Solo, Version::LATEST).reads_stale());
-    assert!(!Bench::under(ProtocolName::Paxos, Version::LATEST, Config::default()).reads_stale());
+fn only_a_built_in_application_on_machines_that_do_not_lie_has_stale_reads() {
+    assert!(!Bench::builtin(ProtocolName::Solo).reads_stale());
+    assert!(!Bench::under(ProtocolName::Paxos, Config::default()).reads_stale());
 }
 
 #[test]
 fn a_write_that_poses_as_a_stale_read_stays_out_of_the_log() {
-    let mut bench = Bench::builtin(ProtocolName::Paxos, Version::LATEST);
+    let mut bench = Bench::builtin(ProtocolName::Paxos);
     let slot = bench.replica.system().slot;
     bench.command(STALE, 1..=1);
     assert_eq!((bench.replica.system().slot, bench.replies.len(), bench.hints.len()), (slot, 0, 1));
@@ -59,7 +58,7 @@ fn a_write_that_poses_as_a_stale_read_stays_out_of_the_log() {
 
 #[test]
 fn several_commands_are_no_stale_read() {
-    let mut bench = Bench::builtin(ProtocolName::Paxos, Version::LATEST);
+    let mut bench = Bench::builtin(ProtocolName::Paxos);
     bench.command(STALE, 1..=2);
     let outcomes = Vec::from_iter(bench.answered().into_iter().map(|(_, _, outcome)| outcome));
     assert_eq!(outcomes, vec![Outcome::Refused(Refusal::SessionGone); 2]);

@@ -24,7 +24,7 @@ pub(super) fn read(mut records: Records<'_>, header: &Header, rows: &mut Collect
 
 fn entry(header: &Header, record: &Record) -> Result<Entry, String> {
     header.check_width(record)?;
-    if record.cells[0].trim_start_matches('\u{feff}') == cell::KEY {
+    if smr_text::unmarked(&record.cells[0]) == cell::KEY {
         return Err("it repeats the header".to_owned());
     }
     let (mut key, mut value, mut object) = (None, None, Object::default());

@@ -57,8 +57,7 @@ pub(super) fn read(
     }
     let (is_unpacked, mut source) = (rows.table().is_none() && !takes_whole_lines(schema, options), None);
     while let Some((number, line)) = text.line()? {
-        // Joined files have further byte-order marks.
-        let line = line.trim_start_matches('\u{feff}').trim();
+        let line = smr_text::unmarked(line).trim();
         if line.is_empty() {
             continue;
         }

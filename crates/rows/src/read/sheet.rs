@@ -50,7 +50,7 @@ struct Sheet<'a> {
 
 impl Sheet<'_> {
     fn check(&self, record: &Record) -> Result<(), String> {
-        let cells = record.filled().map(|cell| cell.trim_start_matches('\u{feff}'));
+        let cells = record.filled().map(smr_text::unmarked);
         if cells.eq(self.header.names.filled()) {
             return Err("it repeats the header".to_owned());
         }

@@ -80,12 +80,20 @@ b {"name":"Bo","born":"1975-12-25","insured":false}"#
         format!("sep=^\n{}", german.replace(';', "^")),
     ] {
         assert_eq!(read(&text), clean, "{text}");
+        let marked = format!("\u{feff}{}", smr_text::unmarked(&text));
         for unit in [u16::to_le_bytes, u16::to_be_bytes] {
-            assert_eq!(read(Vec::from_iter(text.encode_utf16().flat_map(unit))), clean, "{text}");
+            assert_eq!(read(Vec::from_iter(marked.encode_utf16().flat_map(unit))), clean, "{text}");
         }
     }
+    let unmarked = Vec::from_iter(CLEAN.encode_utf16().flat_map(u16::to_le_bytes));
+    assert!(read(&unmarked).starts_with("line 1 is not in UTF-8; save the file as UTF-8"));
+    assert_eq!(
+        read_as(patient(), &Options { encoding: "utf-16le".parse().ok(), ..by_id() }, unmarked),
+        clean
+    );
     let (legacy, ..) = encoding_rs::WINDOWS_1252.encode(CLEAN);
-    assert!(read(&legacy).starts_with("line 2 is not in UTF-8; if \"Änne\" is right, add --encoding"));
+    let refusal = read(&legacy);
+    assert!(refusal.starts_with("line 2 is not in UTF-8") && refusal.contains("--encoding"), "{refusal}");
     assert_eq!(read_as(patient(), &Options { encoding: "Latin-1".parse().ok(), ..by_id() }, legacy), clean);
 }
 

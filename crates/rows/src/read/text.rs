@@ -3,8 +3,7 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
-use smr_text::words::quoted;
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 use super::options::{Charset, Error, Options};
 
@@ -34,20 +33,19 @@ pub(super) struct Text<'a> {
 enum Rest {
     More,
     Nothing,
-    /// With the word as Windows-1252 reads it.
-    Malformed(String),
+    Malformed,
 }
 
 impl<'a> Text<'a> {
     pub(super) fn new(file: &'a File, options: &Options) -> Result<Text<'a>, Error> {
         let mut first = [0; 8];
         let length = file.read_at(&mut first, 0)?;
-        let found = encoding_of(&first[..length])?;
+        refuse_other_formats(&first[..length])?;
         Ok(Text {
             file,
             offset: 0,
             // A byte-order mark takes precedence.
-            decoder: options.encoding.map_or(found, |Charset(stated)| stated).new_decoder(),
+            decoder: options.encoding.map_or(UTF_8, |Charset(stated)| stated).new_decoder(),
             decoded: String::new(),
             start: 0,
             rest: Rest::More,
@@ -65,6 +63,10 @@ impl<'a> Text<'a> {
             // A line feed may follow in the next chunk.
             let end = end.filter(|end| end + 1 < left.len() || !matches!(self.rest, Rest::More));
             match (end, &self.rest) {
+                // No header has this character. Later cells may.
+                (Some(end), _) if self.number == 0 && left[..end].contains(&0) => {
+                    return Err(self.malformed());
+                }
                 (Some(end), _) => {
                     let length = end + if left[end..].starts_with(b"\r\n") { 2 } else { 1 };
                     (self.start, self.number) = (self.start + length, self.number + 1);
@@ -80,7 +82,7 @@ impl<'a> Text<'a> {
                     self.decoded.push('\n');
                     self.lacks_end = true;
                 }
-                (_, Rest::Malformed(word)) => return Err(self.malformed(word)),
+                (_, Rest::Malformed) => return Err(self.malformed()),
             }
         }
         Ok(None)
@@ -98,7 +100,7 @@ impl<'a> Text<'a> {
         );
         self.offset += read as u64;
         self.rest = match result {
-            DecoderResult::Malformed(..) => Rest::Malformed(word_at(&bytes[..length], read)),
+            DecoderResult::Malformed(..) => Rest::Malformed,
             _ if length == 0 => Rest::Nothing,
             _ => Rest::More,
         };
@@ -106,21 +108,15 @@ impl<'a> Text<'a> {
     }
 
     /// All legacy encodings read any bytes, so a guess would silently change names.
-    fn malformed(&self, word: &str) -> Error {
-        let encoding = self.decoder.encoding();
-        let help = match encoding == UTF_8 {
-            true => format!(
-                "if {} is right, add --encoding windows-1252. Otherwise name another encoding, or save the file \
-                 as \"CSV UTF-8\"",
-                quoted(word)
-            ),
-            false => "name its encoding with --encoding, or save it in UTF-8".to_owned(),
-        };
-        Error::new(format!("line {} is not in {}", self.number + 1, encoding.name()), help)
+    fn malformed(&self) -> Error {
+        Error::new(
+            format!("line {} is not in {}", self.number + 1, self.decoder.encoding().name()),
+            "save the file as UTF-8, or name its encoding, as in --encoding windows-1252 or --encoding utf-16le",
+        )
     }
 }
 
-fn encoding_of(first: &[u8]) -> Result<&'static Encoding, Error> {
+fn refuse_other_formats(first: &[u8]) -> Result<(), Error> {
     match first {
         [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
             Err(Error::new("it is a workbook or a ZIP archive", "save the sheet as \"CSV UTF-8\""))
@@ -129,18 +125,6 @@ fn encoding_of(first: &[u8]) -> Result<&'static Encoding, Error> {
             Err(Error::new("it is compressed", "unpack it into a pipe, and give - as the file"))
         }
         b"SQLite f" => Err(Error::new("it is a database", "`sqlite3 -csv -header FILE QUERY` prints CSV")),
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err(Error::new("it is in UTF-32", "save it in UTF-8"))
-        }
-        [0, 1..=255, ..] => Ok(UTF_16BE),
-        [1..=255, 0, ..] => Ok(UTF_16LE),
-        _ => Ok(UTF_8),
+        _ => Ok(()),
     }
-}
-
-fn word_at(bytes: &[u8], at: usize) -> String {
-    let is_letter = |byte: &&u8| !byte.is_ascii() || byte.is_ascii_alphanumeric();
-    let before = bytes[..at].iter().rev().take_while(is_letter).count();
-    let after = bytes[at..].iter().take_while(is_letter).count();
-    WINDOWS_1252.decode_without_bom_handling(&bytes[at - before..at + after]).0.into_owned()
 }

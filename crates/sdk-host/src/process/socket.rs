@@ -5,19 +5,18 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::pin::Pin;
 
-use hyper::server::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::service::TowerToHyperService;
 use smr_crypto::Digest;
+use smr_http::{Connection, Handler, Http2, Io, Protocols};
 use smr_proto::v1::host_server::{Host, HostServer};
 use smr_proto::v1::{Declaration, FromApplication, FromHost};
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::codegen::Service;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{Transport, frames};
@@ -25,6 +24,9 @@ use crate::limits::MESSAGE_BYTES_MAX;
 
 /// Most connections before one has shown the token. Every user of the machine can reach a TCP port.
 const CONNECTIONS_MAX: usize = 16;
+
+const GRPC: Protocols =
+    Protocols::Http2(Http2 { head_bytes_max: 16 << 10, requests_max: 200, ping_after: None, flow: None });
 
 pub(super) struct Socket {
     listener: Listener,
@@ -48,6 +50,15 @@ pub(super) struct Stream {
 }
 
 type Messages<T> = Pin<Box<dyn tokio_stream::Stream<Item = T> + Send>>;
+
+impl Stream {
+    pub(super) fn new(
+        incoming: Messages<FromApplication>,
+        outgoing: mpsc::UnboundedSender<FromHost>,
+    ) -> Stream {
+        Stream { incoming, outgoing, _connections: JoinSet::new() }
+    }
+}
 
 impl Socket {
     pub(super) async fn open(transport: Transport) -> io::Result<Socket> {
@@ -87,7 +98,7 @@ impl Socket {
         }
     }
 
-    async fn accept(&self) -> io::Result<Box<dyn Connection>> {
+    async fn accept(&self) -> io::Result<Box<dyn Io>> {
         Ok(match &self.listener {
             Listener::Unix { listener, .. } => Box::new(listener.accept().await?.0),
             Listener::Tcp(listener) => {
@@ -99,10 +110,6 @@ impl Socket {
     }
 }
 
-trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
-
 #[derive(Clone)]
 struct Entrance {
     token: Digest,
@@ -110,12 +117,15 @@ struct Entrance {
 }
 
 impl Entrance {
-    async fn serve(self, connection: Box<dyn Connection>) {
+    async fn serve(self, connection: Box<dyn Io>) {
         let mut connection = BufReader::new(connection);
         if let Ok([frames::HTTP2_FIRST_BYTE, ..]) = connection.fill_buf().await {
             let server = HostServer::new(self).max_decoding_message_size(MESSAGE_BYTES_MAX);
-            let http = http2::Builder::new(TokioExecutor::new());
-            let _ = http.serve_connection(TokioIo::new(connection), TowerToHyperService::new(server)).await;
+            let handler = Handler::new(move |request| {
+                let response = server.clone().call(request);
+                async { response.await.unwrap_or_else(|never| match never {}) }
+            });
+            Connection::new(Box::new(connection), GRPC, handler).await;
         } else {
             let (reader, writer) = tokio::io::split(connection);
             if let Some(messages) = self.admit(Box::pin(frames::read(reader))).await {
@@ -134,7 +144,7 @@ impl Entrance {
         }
         let declaration = incoming.next().await?.declaration.filter(|it| hashed(&it.token) == self.token)?;
         let (outgoing, messages) = mpsc::unbounded_channel();
-        let stream = Stream { incoming, outgoing, _connections: JoinSet::new() };
+        let stream = Stream::new(incoming, outgoing);
         self.attach.try_send((declaration, stream)).ok().map(|()| messages)
     }
 }

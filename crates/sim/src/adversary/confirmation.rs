@@ -11,6 +11,8 @@ use super::*;
 pub(super) struct Heard {
     results: BTreeMap<Slot, BTreeMap<ReplicaId, SlotResult>>,
     suspects: Vec<Suspect>,
+    /// The slot of the last checkpoint for which it has voted.
+    pub(super) checkpoint: Slot,
     /// Entries that it has yet to forward.
     pub(super) forged: Vec<Entry>,
 }
@@ -112,7 +114,7 @@ impl Adversary {
         }
     }
 
-    fn signed(&self, command: &SystemCommand) -> Entry {
+    pub(super) fn signed(&self, command: &SystemCommand) -> Entry {
         Entry::new(EntryBody::System(SystemEntry::sign(&self.local, smr_wire::encode(command))))
     }
 }

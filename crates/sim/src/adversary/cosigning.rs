@@ -58,8 +58,7 @@ impl Adversary {
             }
             Message::Peer(message) => matches!(
                 message,
-                PeerMessage::Share { .. }
-                    | PeerMessage::ShareOn { .. }
+                PeerMessage::ShareOn { .. }
                     | PeerMessage::Agrees { .. }
                     | PeerMessage::Cosigned { .. }
                     | PeerMessage::ReadLeaves(_)

@@ -68,18 +68,13 @@ impl Adversary {
     }
 
     pub(super) fn lie_in_share(&mut self, mut message: Message) -> Message {
-        match &mut message {
-            Message::Peer(PeerMessage::Share { statement, .. }) if self.rng.chance(300) => {
-                return Message::Peer(bad_share(*statement));
-            }
-            Message::Peer(
-                PeerMessage::ShareOn { share, .. } | PeerMessage::Cosigned { share: Some(share), .. },
-            ) => {
-                // A share on another statement. Only the combined signature shows that it is wrong.
-                let earlier = self.signed.replace(*share).filter(|_| self.rng.chance(300));
-                *share = earlier.unwrap_or(*share);
-            }
-            _ => {}
+        if let Message::Peer(
+            PeerMessage::ShareOn { share, .. } | PeerMessage::Cosigned { share: Some(share), .. },
+        ) = &mut message
+        {
+            // A share on another statement. Only the combined signature shows that it is wrong.
+            let earlier = self.signed.replace(*share).filter(|_| self.rng.chance(300));
+            *share = earlier.unwrap_or(*share);
         }
         message
     }
@@ -88,10 +83,6 @@ impl Adversary {
 /// Replaces the outcome, so that it does not match the proof.
 pub fn lie(reply: &mut AnyReply) {
     *reply.outcome_mut() = Outcome::Answer(b"another lie".to_vec());
-}
-
-pub(super) fn bad_share(statement: Statement) -> PeerMessage {
-    PeerMessage::Share { statement, share: BAD_SHARE }
 }
 
 pub(super) fn bad_chunks(slot: Slot, chunks: Vec<(u32, Chunk)>) -> PeerMessage {

@@ -52,9 +52,6 @@ impl Adversary {
             }
             Message::Consensus(Ordering::Lanes(message)) => twist_lanes(message, core),
             Message::Consensus(Ordering::Solo(_)) => None,
-            Message::Peer(PeerMessage::Share { statement, .. }) => {
-                Some(Message::Peer(bad_share(statement)).into())
-            }
             Message::Peer(PeerMessage::ShareOn { statement, digest, .. }) => {
                 Some(Message::Peer(PeerMessage::ShareOn { statement, digest, share: BAD_SHARE }).into())
             }

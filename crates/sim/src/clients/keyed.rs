@@ -2,7 +2,7 @@
 //! of the history and of unique commands find a key that executes twice.
 
 use smr_client::{Event, IdempotencyKey, Ticket};
-use smr_wire::Timestamp;
+use smr_wire::frames::Accepts;
 use smr_wire::idempotency::KeyHeader;
 
 use super::{Client, NEVER};
@@ -51,9 +51,9 @@ impl Client {
         let (ticket, header) =
             (Ticket(self.asked), KeyHeader::new(IdempotencyKey::of(&place.to_le_bytes()), 0));
         self.in_flight.insert(ticket, place);
-        let (clock, command) = (Timestamp(now_us / 1000), history[place].command());
-        self.invocation.call_once(clock, ticket, &header, &command, self.limit_ms);
-        self.step(Event::Start, now_us, history);
+        let (header, command, limit_ms) = (Some(Box::new(header)), history[place].command(), self.limit_ms);
+        let call = Event::CallWithin { ticket, header, command, limit_ms, accepts: Accepts::ReplyKeys };
+        self.step(call, now_us, history);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use smr_client::{Input, ProofCheck};
+use smr_client::{Event, ProofCheck};
 use smr_crypto::threshold::{ServiceKey, ServiceSignature};
 use smr_crypto::{Claim, Digest, Verifier};
 
@@ -28,7 +28,7 @@ impl ProofCheck for Proofs {
     }
 
     fn verify_claims(&self, claims: &[Claim]) -> bool {
-        self.verifier.verify_certificate(claims)
+        self.verifier.verify_all(claims)
     }
 }
 
@@ -46,7 +46,7 @@ impl Clients {
     pub(crate) fn cosigns(&mut self, client: usize, contact: usize, now_us: u64) {
         let own = &mut self.clients[client];
         own.certificates.remove(&contact);
-        own.step(Input::Cosigns(contact_id(contact)), now_us, &mut self.history);
+        own.step(Event::Cosigns(contact_id(contact)), now_us, &mut self.history);
     }
 
     /// Delivers a reply, after each certificate that differs from the last one on its connection.
@@ -65,7 +65,7 @@ impl Clients {
             frames.iter().for_each(|frame| trace.hear(|| Said::FromContact(frame.clone())));
         }
         for frame in frames.into_iter().chain([reply.frame()]) {
-            own.step(Input::Frame { contact: contact_id(contact), frame }, now_us, &mut self.history);
+            own.step(Event::Frame { contact: contact_id(contact), frame }, now_us, &mut self.history);
         }
     }
 }

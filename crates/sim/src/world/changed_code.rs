@@ -17,7 +17,8 @@ const DOWN_US: u64 = 50_000;
 
 impl World {
     /// Kills the process of a replica, and starts it with code under which the `put`s in the `changed` slots
-    /// write other values. The operating system keeps all that the process has written.
+    /// write other values, and the `scan`s read more lines. The operating system keeps all that the process
+    /// has written.
     pub fn restart_with_code(&mut self, machine: usize, changed: Option<RangeInclusive<Slot>>) {
         self.programs.changed.insert(machine, changed);
         if let Some(disk) = &mut self.machines[machine].disk {
@@ -43,8 +44,13 @@ impl World {
     pub(super) fn apply_code(&self, machine: usize, work: &mut SlotWork) {
         let changed = self.programs.changed.get(&machine).and_then(Option::as_ref);
         if changed.is_some_and(|slots| slots.contains(&work.slot)) {
-            let puts = work.commands.iter_mut().filter(|command| command.command.starts_with(b"put "));
-            puts.for_each(|put| put.command.push(b'!'));
+            for text in work.commands.iter_mut().map(|command| &mut command.command) {
+                if text.starts_with(b"put ") {
+                    text.push(b'!');
+                } else if text.starts_with(b"scan ") {
+                    text.push(b'0');
+                }
+            }
         }
     }
 

@@ -79,7 +79,9 @@ impl World {
     pub(super) fn watch_verdicts(&mut self, machine: usize, observation: &Observation) {
         match observation {
             Observation::Aborted(slot) => self.observer.aborts(*slot),
-            Observation::Outvoted(_) if !self.is_erratic() && !self.has_mistakes => {
+            Observation::Outvoted(_)
+                if !self.is_erratic() && !self.has_mistakes && !self.had_other_code(machine) =>
+            {
                 let wrong = "is outvoted, though its program is correct";
                 self.fail(Err(Violation::Wronged { replica: machine, wrong }));
             }

@@ -111,7 +111,7 @@ impl World {
             return self.forget(machine);
         }
         let Some(disk) = self.machines[machine].disk.take() else { return };
-        let back = match disk.crash(&mut self.rng, rots, &self.genesis) {
+        let back = match disk.crash(&mut self.rng, rots) {
             Ok(back) => back,
             Err(damage) => {
                 self.note(|_| {
@@ -129,7 +129,7 @@ impl World {
         let core = idle_core(&incarnations.store, restarts, &self.verifier);
         let incarnations = Incarnations { core: core.public(), ..*incarnations };
         let (channel, order) = (*channel, order.clone());
-        let found = Found { order: order.clone(), ..found };
+        let found = Found { order: order.clone(), ..self.converted(found) };
         let (local, secrets, me) = (local.clone(), secrets.clone(), local.me);
         let (genesis, verifier) = (self.genesis.clone(), self.verifier.clone());
         let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);

@@ -1,7 +1,5 @@
 //! The simulated runtime: executes the effects of a replica.
 
-use std::collections::BTreeMap;
-
 use smr_app::state::Taken;
 use smr_app::{CommandOutcome, HostEvent, SlotWork};
 use smr_consensus::protocol::EngineObservation;
@@ -9,7 +7,6 @@ use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Entry, EntryBody, Message as Ordering, lanes, pbft};
 use smr_replica::ConnectionId;
-use smr_replica::config::{COMMAND_MS, ENDLESS_MS};
 use smr_replica::effect::{Observation, WhichHost};
 use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
@@ -19,7 +16,6 @@ use smr_wire::frames::ClientFrame;
 use smr_wire::{Call, FromContact, Hint, ReplicaId, Slot, ToContact};
 
 use super::World;
-use crate::careless;
 use crate::clients::CHANNEL;
 use crate::event::{Letter, Note, Party, SimEvent};
 use crate::host::Machine;
@@ -95,10 +91,10 @@ impl World {
                 let wrong = Violation::Wronged { replica: machine, wrong: "counts on a life that is none" };
                 self.fail(if real { Ok(()) } else { Err(wrong) });
             }
-            Effect::Execute(mut work, rules) => {
+            Effect::Execute(mut work) => {
                 self.note(|words| Note::says(Party::Replica(machine), words.work(&work)));
                 if self.is_correct(machine) {
-                    let executes = self.observer.executes(machine, &work, rules.supervision.mode);
+                    let executes = self.observer.executes(machine, &work, work.rules.supervision.mode);
                     self.fail(executes);
                     self.fail(self.executes_in_time(&work));
                     let by_one_program = self.programs.executes(machine, &work);
@@ -106,11 +102,7 @@ impl World {
                     self.fail(self.is_named(machine, &work));
                 }
                 self.apply_code(machine, &mut work);
-                let computing = careless::computing(&work);
-                if !computing.is_empty() {
-                    self.machines[machine].computing.insert(work.slot, computing);
-                }
-                self.machines[machine].host.execute_under(work, rules).expect("within the host's limits");
+                self.machines[machine].host.execute(work).expect("within the host's limits");
                 self.run_host(machine);
             }
             Effect::Checkpoint { slot, strategy } => {
@@ -149,11 +141,6 @@ impl World {
             Effect::Measure => {
                 let growth = self.machines[machine].host.growth();
                 self.report_later(machine, 10, Event::Growth(growth));
-            }
-            Effect::Result { slot, which } => {
-                if let Some(result) = self.machines[machine].host.result(slot, &which) {
-                    self.report_later(machine, 10, Event::Result { slot, which, result });
-                }
             }
             Effect::Sign { statement, digest, share } => {
                 let author = self.machines[machine].local.me;
@@ -226,7 +213,7 @@ impl World {
     fn executes_in_time(&self, work: &SlotWork) -> Result<(), Violation> {
         let has_faulty = !self.setting.misdeeds.is_empty() || self.setting.twin.is_some();
         let skew_ms = if has_faulty { self.genesis.config.consensus.skew_max_ms } else { 0 };
-        for position in work.rulings.deadlines.iter().flat_map(BTreeMap::keys) {
+        for position in work.rules.deadlines.keys() {
             let command = &work.commands[*position as usize];
             let end = is_unique(command).then(|| self.clients.ends(&command.caller, &command.command));
             if end.flatten().is_some_and(|end| work.time > end.plus_ms(skew_ms)) {
@@ -278,8 +265,7 @@ impl World {
         if self.watch_replay(machine, observation) || self.has_missed_release(machine, observation) {
             return;
         }
-        // A checkpoint may be stable before the log has settled a result that differs on one replica.
-        let is_due_to_program = (self.setting.application == careless::CARELESS || self.is_erratic())
+        let is_due_to_program = (self.is_erratic() || self.had_other_code(machine))
             && matches!(observation, Observation::Flawed(_));
         if matches!(observation, Observation::Flawed(_) | Observation::Halted(_))
             && self.is_correct(machine)
@@ -425,11 +411,10 @@ impl World {
     pub(super) fn run_host(&mut self, machine: usize) {
         let reported = self.machines[machine].run_host();
         for (event, stall) in reported {
-            if let HostEvent::Executed { slot, .. } = &event {
-                self.compute(machine, *slot);
-                if let Some(stall) = stall.filter(|_| !self.machines[machine].is_stuck) {
-                    self.stall(machine, *slot, stall);
-                }
+            if let HostEvent::Executed { slot, .. } = &event
+                && let Some(stall) = stall.filter(|_| !self.machines[machine].is_stuck)
+            {
+                self.stall(machine, *slot, stall);
             }
             if self.machines[machine].is_stuck {
                 return;
@@ -437,7 +422,7 @@ impl World {
             let mut event = self.machines[machine].event_of(event);
             if let Event::Executed { outcomes, results, .. } = &mut event {
                 let reported = self.outcomes(machine, outcomes.clone());
-                // A replica that lies about replies does so in reports too.
+                // A replica that lies about replies does so in its hashes too.
                 let lie = u64::from(reported != *outcomes);
                 results.iter_mut().for_each(|result| *result ^= lie);
                 *outcomes = reported;
@@ -448,32 +433,6 @@ impl World {
             self.plan(due_us, SimEvent::Event { machine, event });
         }
         self.look_after_host(machine);
-    }
-
-    /// Lets the time pass for which the commands of a slot compute.
-    fn compute(&mut self, machine: usize, slot: Slot) {
-        let Some(computing) = self.machines[machine].computing.remove(&slot) else { return };
-        let begin_us = self.machines[machine].busy_until_us.max(self.now_us);
-        for (command, time_ms) in computing {
-            let time_ms = time_ms.map(|time_ms| time_ms * self.machines[machine].speed);
-            let events = [
-                (COMMAND_MS, Event::Slow(command.clone())),
-                (ENDLESS_MS, Event::Endless(command.clone())),
-                (2 * ENDLESS_MS, Event::Endless(command)),
-            ];
-            for (after_ms, event) in events {
-                if time_ms.is_none_or(|time_ms| time_ms > after_ms) {
-                    self.plan(begin_us + after_ms * 1000, SimEvent::Event { machine, event });
-                }
-            }
-            match time_ms {
-                None => self.machines[machine].is_stuck = true,
-                Some(time_ms) => {
-                    let busy_until_us = &mut self.machines[machine].busy_until_us;
-                    *busy_until_us = (*busy_until_us).max(begin_us + time_ms * 1000);
-                }
-            }
-        }
     }
 
     /// Whether the host has no state, and the replica does not know that yet.
@@ -495,8 +454,6 @@ impl World {
                         | Event::Checkpointed { .. }
                         | Event::Restored { .. }
                         | Event::Stuck { .. }
-                        | Event::Slow(_)
-                        | Event::Endless(_)
                 )
         });
     }

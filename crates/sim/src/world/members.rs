@@ -9,7 +9,6 @@ use smr_crypto::dkg::DealingSeed;
 use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_replica::{
     ConnectionId, Event, Found, Halt, Member, Membership, Pairing, Phase, Reconfiguration, Replica, Secrets,
-    Version,
 };
 use smr_wire::client::{EndpointCertificate, FaultModel, WIRE_VERSION};
 use smr_wire::{Epoch, FromContact, ReplicaId};
@@ -80,7 +79,7 @@ impl World {
     pub(super) fn switch(&mut self, protocol: ProtocolName) {
         let system = self.machines[self.foremost()].replica.system();
         let Membership { faults, members, .. } = system.configurations.current().membership();
-        if system.version < Version::V0_2_0 || faults == 0 {
+        if faults == 0 {
             return;
         }
         let seat = |place| if place < members.len() { Seat::Present } else { Seat::New };
@@ -97,7 +96,7 @@ impl World {
         let replica = failing.unwrap_or(replica);
         let system = self.machines[self.foremost()].replica.system();
         let Membership { protocol, faults, members } = system.configurations.current().membership();
-        if system.version < Version::V0_2_0 || faults == 0 {
+        if faults == 0 {
             return;
         }
         let mut seats = vec![Seat::Present; members.len()];

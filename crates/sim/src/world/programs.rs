@@ -26,6 +26,8 @@ pub(super) struct Programs {
     released: Digest,
     /// The programs that machines got during the current release.
     pub(super) installed: BTreeMap<usize, Digest>,
+    /// The slot of the stored state that replicas convert when they start.
+    pub(super) converted: Option<Slot>,
     /// The builds of staged releases.
     pub(super) delivered: BTreeSet<Digest>,
     /// How often each machine has replaced its process for each order.
@@ -114,7 +116,7 @@ impl World {
         })
     }
 
-    fn have_finished(&self, machines: &[usize]) -> bool {
+    pub(super) fn have_finished(&self, machines: &[usize]) -> bool {
         let finished = |machine: &usize| {
             self.status(*machine).finished.filter(|_| self.machines[*machine].health == Health::Up)
         };
@@ -123,7 +125,7 @@ impl World {
     }
 
     /// Restarts a machine with another program.
-    fn install(&mut self, machine: usize, program: Digest) {
+    pub(super) fn install(&mut self, machine: usize, program: Digest) {
         self.programs.installed.insert(machine, program);
         let down_us = self.rng.within(1_000, START_US_MAX);
         self.crash(machine, down_us, false);

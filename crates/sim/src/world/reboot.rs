@@ -48,13 +48,14 @@ impl World {
         let incarnations = Incarnations { core: incarnation, store };
         let (disk, found) = match self.machines[machine].disk.take() {
             Some(disk) if remembers => {
-                let back = disk.crash(&mut self.rng, false, &self.genesis).expect("nothing damages it");
+                let back = disk.crash(&mut self.rng, false).expect("nothing damages it");
                 (Some(back.disk), back.found)
             }
             _ => (self.setting.durable.then(Durable::new), Found::default()),
         };
         let (genesis, found) = (self.genesis.clone(), Found { order: order.clone(), ..found });
-        let replica = Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, found);
+        let replica =
+            Replica::resume(genesis, me, secrets.clone(), incarnations, verifier, self.converted(found));
         let replica = match replica {
             Err(CannotResume::Left(_)) => return,
             replica => replica.expect("a disk that does what it should keeps all that matters"),

@@ -57,9 +57,7 @@ impl World {
         let (machine, newest) = newest.expect("some replica is correct");
         let configuration = match &newest.checkpoint {
             None => Configuration::first(&self.genesis),
-            Some((_, state)) => {
-                state.read(&self.genesis).expect("it is certified").0.configurations.current().clone()
-            }
+            Some((_, state)) => state.read().expect("it is certified").0.configurations.current().clone(),
         };
         let mut proven = self.proven(stores, &configuration.group(self.service()));
         let first = base(newest).unwrap_or_default();
@@ -94,7 +92,7 @@ impl World {
     fn read_disk(&mut self, machine: usize) -> Found {
         let mut disk = self.machines[machine].disk.take().expect("only a service on disk is rescued");
         disk.settle();
-        let back = disk.crash(&mut self.rng, false, &self.genesis).expect("nothing damages it");
+        let back = disk.crash(&mut self.rng, false).expect("nothing damages it");
         self.machines[machine].disk = Some(back.disk);
         back.found
     }
@@ -145,8 +143,8 @@ impl World {
             machine.replica.step(Input { clock: self.clock(), event }, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Execute(work, rules) => {
-                        machine.host.execute_under(work, rules).expect("it has room");
+                    Effect::Execute(work) => {
+                        machine.host.execute(work).expect("it has room");
                     }
                     Effect::Checkpoint { slot, strategy } => {
                         machine.host.checkpoint(slot, strategy).expect("it has room");

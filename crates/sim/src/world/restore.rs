@@ -41,7 +41,7 @@ impl World {
                 && let Some((certificate, snapshot)) = replica.certified(marked)
                 && certificate.checkpoint.slot >= marked
             {
-                let (system, application) = snapshot.read(&self.genesis).expect("it is certified");
+                let (system, application) = snapshot.read().expect("it is certified");
                 return Ok(Backup {
                     system,
                     application,

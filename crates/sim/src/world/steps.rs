@@ -3,7 +3,7 @@
 use smr_app::builtin;
 use smr_consensus::Protocol as _;
 use smr_replica::message::PeerMessage;
-use smr_replica::{Effect, Event, Incoming, Input, Message, Version};
+use smr_replica::{Effect, Event, Incoming, Input, Message};
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Epoch, FromContact, ReplicaId, Slot};
 
@@ -66,7 +66,6 @@ impl World {
             Letter::ToContact { client, contact, frame } => self.on_contact(client, contact, frame),
             Letter::Reply { client, contact, reply } => self.deliver_reply(contact, client, &reply),
             Letter::ToClient { client, contact, frame } => {
-                let version = self.machines[contact].replica.system().version;
                 if matches!(frame, FromContact::Welcome { .. }) {
                     let round_trip_us = self.round_trip_us(Party::Client(client), Party::Replica(contact));
                     self.clients.measured(client, self.core_of(contact), round_trip_us, self.now_us);
@@ -79,15 +78,13 @@ impl World {
                     self.clients.learn(client, certificate.endpoints.issued, contacts, self.now_us);
                 }
                 let contact = self.core_of(contact);
-                if matches!(frame, FromContact::Welcome { .. }) && version >= Version::V0_2_0 {
+                if matches!(frame, FromContact::Welcome { .. }) {
                     self.clients.reads_deadlines(client, contact, self.now_us);
                     if self.clients.kind(client) == Kind::Current {
                         self.clients.cosigns(client, contact, self.now_us);
                     }
                 }
-                if let FromContact::Welcome { certificate: Some(certificate), .. } = &frame
-                    && version >= Version::V0_2_0
-                {
+                if let FromContact::Welcome { certificate: Some(certificate), .. } = &frame {
                     let is_known = certificate.endpoints.model == FaultModel::Crash;
                     self.clients.knows_channel(client, contact, is_known.then_some(CHANNEL), self.now_us);
                 }
@@ -183,7 +180,7 @@ impl World {
         }
         self.look_after(machine, outline);
         self.announce_contacts(machine);
-        // Results differ on purpose until the log settles them, and execution may wait for that.
+        // Results differ on purpose here, and execution may wait for the log.
         if self.is_correct(machine) && !self.has_mistakes {
             self.watch_culprits(machine);
             self.watch_progress(machine);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use smr_consensus::registry::UnknownProtocol;
 use smr_consensus::{Config as OrderingConfig, ProtocolName};
-use smr_replica::{Config, Scheduling, Version};
+use smr_replica::{Config, Scheduling};
 
 use smr_sim::adversary::{MISDEEDS, Misdeed};
 use smr_sim::erratic::is_erratic;
@@ -19,7 +19,6 @@ const SEED: u64 = 1;
 pub(crate) struct Options {
     pub(crate) seed: u64,
     protocol: ProtocolName,
-    version: Version,
     faults: u16,
     clients: usize,
     kind: Kind,
@@ -36,7 +35,6 @@ impl Default for Options {
         Options {
             seed: SEED,
             protocol: ProtocolName::Pbft,
-            version: Version::LATEST,
             faults: 1,
             clients: 1,
             kind: Kind::Current,
@@ -67,7 +65,6 @@ impl Options {
         let ordering = &mut self.config.consensus;
         match name {
             "protocol" => self.protocol = value.parse().map_err(|why: UnknownProtocol| why.to_string())?,
-            "release" => self.version = release(value)?,
             "seed" => self.seed = number(name, value)?,
             "faults" => self.faults = number(name, value)?,
             "clients" => self.clients = number(name, value)?,
@@ -93,7 +90,6 @@ impl Options {
     pub(crate) fn setting(self) -> Setting {
         Setting {
             application: self.application,
-            version: self.version,
             faults: self.faults,
             scheme: Scheme::Cheap(self.seed),
             misdeeds: self.misdeeds,
@@ -112,12 +108,6 @@ impl Options {
 
 fn number<N: std::str::FromStr>(name: &str, value: &str) -> Result<N, String> {
     value.parse().map_err(|_| format!("{name} is a number, not {value:?}"))
-}
-
-fn release(name: &str) -> Result<Version, String> {
-    let mut versions = (1..=Version::LATEST.0).map(Version);
-    let found = versions.find(|version| version.to_string() == format!("release {name}"));
-    found.ok_or_else(|| format!("there is no release {name:?}; name one such as 0.1.0"))
 }
 
 fn kind(proof: &str) -> Result<Kind, String> {

@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use smr_app::host::SlotRules;
 use smr_app::state::{Chunk, Section, Taken};
-use smr_app::{AnyHost, HostCommand, HostConfig, HostEvent, Rulings, SlotWork, Strategy, builtin};
+use smr_app::{AnyHost, HostCommand, HostConfig, HostEvent, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
-use smr_replica::Version;
 use smr_uds::Seeded;
 use smr_wire::{ClientId, Slot, Timestamp};
 use smr_wire_fuzz::{Dice, runs, text};
@@ -44,10 +43,8 @@ impl Bench {
         let commands = vec![HostCommand { caller: ClientId(PublicKey([1; 32])), command }];
         let (slot, time, seed) = (self.slot, Timestamp(self.slot.0), Digest::default());
         let work =
-            SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings: Rulings::default() };
-        self.host
-            .execute_under(work, SlotRules::of(Version::LATEST.behaviour()))
-            .expect("within the host's limits");
+            SlotWork { slot, time, seed, commands, timers: true, fill: true, rules: SlotRules::default() };
+        self.host.execute(work).expect("within the host's limits");
         let events = self.run();
         let ended =
             |event: &HostEvent| matches!(event, HostEvent::Executed { slot, .. } if *slot == self.slot);

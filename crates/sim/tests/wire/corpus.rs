@@ -10,7 +10,7 @@ use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Message as Ordering, lanes, pbft};
 use smr_replica::sessions::Session;
 use smr_replica::system::SystemCommand;
-use smr_replica::{Genesis, Message, Order, Settings, Version};
+use smr_replica::{Message, Order, Settings};
 use smr_sim::clients::Kind;
 use smr_sim::trace::{Said, Trace};
 use smr_sim::world::faults::Fault;
@@ -34,50 +34,19 @@ const KEPT_MAX: usize = 24;
 #[derive(Clone, Copy)]
 pub(crate) struct Run {
     pub(crate) protocol: ProtocolName,
-    pub(crate) version: Version,
     /// The kinds of messages that only other runs have, besides those of another engine.
     pub(crate) lacks: &'static [&'static str],
 }
 
-const HYBRID_LACKS: &[&str] = &["lanes Propose", "Share", "ReadQuery", "ReadIndex"];
+const HYBRID_LACKS: &[&str] = &["lanes Propose", "ReadQuery", "ReadIndex"];
 
-pub(crate) const PBFT: Run =
-    Run { protocol: Pbft, version: Version::LATEST, lacks: &["Share", "ReadQuery", "ReadIndex"] };
-pub(crate) const MINBFT: Run = Run { protocol: Minbft, lacks: HYBRID_LACKS, ..PBFT };
+pub(crate) const PBFT: Run = Run { protocol: Pbft, lacks: &["ReadQuery", "ReadIndex"] };
+pub(crate) const MINBFT: Run = Run { protocol: Minbft, lacks: HYBRID_LACKS };
 pub(crate) const EBAWA: Run = Run { protocol: Ebawa, ..MINBFT };
 pub(crate) const PAXOS: Run = Run {
     protocol: Paxos,
     lacks: &[
-        "Share",
         "Agrees",
-        "Cosigned",
-        "SignaturesWanted",
-        "SharesWanted",
-        "Reads",
-        "ReadLeaves",
-        "ReadsDeclined",
-    ],
-    ..PBFT
-};
-pub(crate) const FIRST_RELEASE: Run = Run {
-    protocol: Pbft,
-    version: Version::V0_1_0,
-    lacks: &[
-        "ShareOn",
-        "Agrees",
-        "Results",
-        "CommandResults",
-        "ReadQuery",
-        "ReadIndex",
-        "HistoryQuery",
-        "History",
-        "Probe",
-        "Echo",
-        "Load",
-        "SlotResult",
-        "Admitted",
-        "KeyShareQuery",
-        "KeyShare",
         "Cosigned",
         "SignaturesWanted",
         "SharesWanted",
@@ -89,11 +58,10 @@ pub(crate) const FIRST_RELEASE: Run = Run {
 
 /// A system that will send messages of all kinds: the last replica but one lags behind, and a primary is
 /// replaced.
-pub(crate) fn world(Run { protocol, version, .. }: Run) -> World {
+pub(crate) fn world(Run { protocol, .. }: Run) -> World {
     let lagging = usize::from(protocol.profile().replicas(1)) - 2;
     let mut setting = Campaign::new(protocol, 1, Some(Misdeed::StaySilent)).setting(SEED);
     setting.misdeeds.clear();
-    setting.version = version;
     setting.client_kinds = vec![Kind::Current, Kind::Released];
     // Only a primary with a disk proposes ahead.
     setting.durable = protocol == Paxos;
@@ -120,8 +88,6 @@ pub(crate) struct Corpus {
     pub(crate) system: Vec<Encoding>,
     pub(crate) orders: Vec<Encoding>,
     pub(crate) states: Vec<Encoding>,
-    /// That of the service with these states.
-    pub(crate) genesis: Genesis,
     pub(crate) sessions: Vec<Encoding>,
 }
 
@@ -138,7 +104,7 @@ impl Corpus {
     fn record() -> Corpus {
         let [mut between, mut to, mut from, mut system, mut orders, mut states, mut sessions] =
             <[ByKind; 7]>::default();
-        for run in [PBFT, MINBFT, EBAWA, PAXOS, FIRST_RELEASE] {
+        for run in [PBFT, MINBFT, EBAWA, PAXOS] {
             let mut world = world(run);
             world.run(u64::MAX, STEPS).expect("a run without lies");
             for said in world.trace.said() {
@@ -149,18 +115,16 @@ impl Corpus {
                     }
                     Said::ToContact(frame) => keep_all(&mut to, rare::to_contact(frame)),
                     Said::FromContact(frame) => keep_all(&mut from, rare::from_contact(frame)),
-                    // A state is read with a genesis that has its members.
-                    Said::State(_) if run.protocol != Pbft => {}
-                    Said::State(state) => keep(&mut states, run.version.to_string(), state),
+                    Said::State(state) => keep(&mut states, run.protocol.to_string(), state),
                     Said::Session(bytes) => {
                         let session: Session =
                             smr_wire::decode(bytes, bytes.len()).expect("what a replica encoded");
-                        keep(&mut sessions, run.version.to_string(), &session);
+                        keep(&mut sessions, run.protocol.to_string(), &session);
                     }
                 }
             }
         }
-        let genesis = world(FIRST_RELEASE).genesis().clone();
+        let genesis = world(PBFT).genesis().clone();
         keep_all(&mut system, rare::system_commands(&genesis));
         keep_all(&mut orders, rare::orders(&genesis));
         Corpus {
@@ -170,7 +134,6 @@ impl Corpus {
             system: complete::<SystemCommand>(system),
             orders: complete::<Order>(orders),
             states: all(states),
-            genesis,
             sessions: all(sessions),
         }
     }

@@ -46,7 +46,7 @@ impl BorshDeserialize for State {
     fn deserialize_reader<R: io::Read>(reader: &mut R) -> io::Result<State> {
         let mut bytes = Vec::new();
         reader.read_to_end(&mut bytes)?;
-        SystemState::read(&bytes, &Corpus::recorded().genesis).map(State)
+        SystemState::read(&bytes).map(State).map_err(std::io::Error::other)
     }
 }
 

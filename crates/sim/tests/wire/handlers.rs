@@ -239,7 +239,7 @@ impl Recorded {
                 timers.push(timer);
             }
             Effect::Disarm(timer) => timers.retain(|other| *other != timer),
-            Effect::Execute(work, _) => {
+            Effect::Execute(work) => {
                 let (slot, commands) = (work.slot, work.commands.len());
                 let known = self.executed.entry(slot).or_insert_with(|| work.clone());
                 let is_same = known.seed == work.seed && known.commands == work.commands;
@@ -252,6 +252,7 @@ impl Recorded {
                     late: Vec::new(),
                     end: None,
                     results: vec![1; commands],
+                    words: Vec::new(),
                 });
             }
             // `streak` checks this reason.
@@ -294,7 +295,7 @@ fn decode(bytes: &[u8]) -> Option<Message> {
 
 #[test]
 fn no_message_that_passes_the_checks_stops_a_replica_or_parts_it_from_others() {
-    [corpus::PBFT, corpus::MINBFT, corpus::EBAWA, corpus::FIRST_RELEASE].into_iter().for_each(lie_to);
+    [corpus::PBFT, corpus::MINBFT, corpus::EBAWA].into_iter().for_each(lie_to);
 }
 
 #[test]
@@ -304,7 +305,7 @@ fn no_message_that_passes_the_checks_makes_a_replica_of_paxos_panic() {
 
 fn lie_to(run: Run) {
     let _alone = alone();
-    let (mut recorded, protocol) = (Recorded::new(run), format!("{} of {}", run.protocol, run.version));
+    let (mut recorded, protocol) = (Recorded::new(run), run.protocol.to_string());
     let mut dice = Dice::new(runs::seed());
     let mut all = 0;
     for stage in 0..recorded.stages.len() {

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use smr_client::{Config, ContactId, Effect, Event, Input, Invocation, ProofCheck, Ticket};
+use smr_client::{Config, ContactId, Effect, Event, Invocation, ProofCheck, Ticket};
 use smr_crypto::threshold::ServiceSignature;
 use smr_crypto::{Claim, Digest, IdentityKey, Verifier, merkle};
 use smr_wire::client::{CommandId, ProofKind};
@@ -82,7 +82,7 @@ impl ProofCheck for Service {
     }
 
     fn verify_claims(&self, claims: &[Claim]) -> bool {
-        VERIFIER.verify_certificate(claims)
+        VERIFIER.verify_all(claims)
     }
 }
 
@@ -119,18 +119,18 @@ impl Client {
         self.step(Event::Call { ticket, command });
     }
 
-    fn step(&mut self, input: impl Into<Input>) {
-        let mut events = vec![input.into()];
+    fn step(&mut self, event: Event) {
+        let mut events = vec![event];
         while let Some(event) = events.pop() {
             let mut effects = Vec::new();
-            self.invocation.advance(self.clock, [event], &mut effects);
+            self.invocation.step(self.clock, [event], &mut effects);
             assert!(effects.len() <= EFFECTS_MAX, "{} effects follow", effects.len());
             for effect in effects {
                 match effect {
                     Effect::Connect(contact) => events.extend([
-                        Input::Frame { contact, frame: ContactFrame::ReplyKeys(Service::certificate()) },
-                        Event::Connected(contact, ProofKind::Certified).into(),
-                        Input::Cosigns(contact),
+                        Event::Frame { contact, frame: ContactFrame::ReplyKeys(Service::certificate()) },
+                        Event::Connected(contact, ProofKind::Certified),
+                        Event::Cosigns(contact),
                     ]),
                     Effect::Send { frame: ToContact::Request(request), .. } => self.serve(&request),
                     Effect::Done { ticket, result } => self.done(ticket, result.ok().map(|one| one.outcome)),
@@ -188,7 +188,7 @@ fn no_frame_makes_a_client_panic_or_accept_an_unsigned_reply() {
             if let Ok(frame) = smr_wire::decode::<ContactFrame>(&bytes, bytes.len()) {
                 read += 1;
                 let contact = ContactId(u32::try_from(dice.below(4)).expect("few"));
-                client.step(Input::Frame { contact, frame });
+                client.step(Event::Frame { contact, frame });
             }
             client.clock = client.clock.plus_ms(dice.draw() % 200);
             client.step(Event::Timer);

@@ -17,11 +17,10 @@ pub(crate) trait Kinds {
 }
 
 /// Lists the variants of an enum. Those after the semicolon have a kind for each one of an inner type.
-/// An enum that is not exhaustive ends with `; _`.
 macro_rules! kinds {
     (
         $type:ty $(where $generic:ident)?: $($plain:ident)*;
-        $($name:literal $outer:pat => $inner:ident: $of:ty),* $(; $other:pat)?
+        $($name:literal $outer:pat => $inner:ident: $of:ty),*
     ) => {
         impl$(<$generic>)? Kinds for $type {
             fn kinds() -> Vec<String> {
@@ -35,7 +34,6 @@ macro_rules! kinds {
                 match self {
                     $(Self::$plain { .. } => stringify!($plain).into(),)*
                     $($outer => [$name, &$inner.kind()].concat(),)*
-                    $($other => panic!("a variant of {} is not listed", stringify!($type)),)?
                 }
             }
         }
@@ -44,8 +42,8 @@ macro_rules! kinds {
 
 kinds! { PeerMessage:
     KeyShareQuery KeyShare
-    Share ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
-    Leaves ListsQuery Lists ChunksQuery Chunks Results CommandResults ReadQuery ReadIndex HistoryQuery History
+    ShareOn Agrees ShareQuery CheckpointVote Stable Moved Reconfigured StateQuery StateOffer LeavesQuery
+    Leaves ListsQuery Lists ChunksQuery Chunks Results ReadQuery ReadIndex HistoryQuery History
     Probe Echo Load SlotResult Admitted Cosigned SignaturesWanted SharesWanted Reads ReadLeaves ReadsDeclined;
 }
 kinds! { SyncMessage<C> where C:
@@ -66,18 +64,18 @@ kinds! { FromContact: Welcome Addresses;
     "Hint " Self::Hint { hint, .. } => hint: Hint,
     "Reply " Self::Reply(reply) => reply: Reply
 }
-kinds! { ClientFrame: Cosignable; "" Self::Basic(message) => message: ToContact; _ }
-kinds! { CosignedProof: Block Read;; _ }
+kinds! { ClientFrame: Cosignable; "" Self::Basic(message) => message: ToContact }
+kinds! { CosignedProof: Block Read; }
 kinds! { ContactFrame: ReplyKeys;
     "" Self::Basic(message) => message: FromContact,
-    "Cosigned " Self::Cosigned(CosignedReply { proof, .. }) => proof: CosignedProof; _
+    "Cosigned " Self::Cosigned(CosignedReply { proof, .. }) => proof: CosignedProof
 }
 kinds! { SystemCommand:
-    Ceremony Fill Timers Rejoin Attested Renew Report RejoinInZone NextKey Overdue Resized TimerCredit
+    Ceremony Fill Rejoin Attested Renew RejoinInZone NextKey Resized TimerCredit
     Confirm Doubt Repair Adopt Staged ProviderKeys Purge ReplyKey;
 }
 
-/// No match on it is exhaustive outside its crate. So its kinds are the tags beyond which its decoder reads.
+/// Its kinds are the tags beyond which its decoder reads.
 impl Kinds for Order {
     fn kinds() -> Vec<String> {
         let is_known = |tag: &u8| {

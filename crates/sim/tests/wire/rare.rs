@@ -1,29 +1,26 @@
 //! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
 //! recorded message, so that they mean something to its receiver.
 
+use smr_app::Place;
 use smr_app::host::swap::Migrating;
 use smr_app::host::tentative::{self, Root, RootHash};
 use smr_app::host::timers::{TimerAction, TimerChange};
-use smr_app::{Place, Write};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
 use smr_crypto::{Digest, IdentityKey};
-use smr_replica::confirmation::{Confirm, Doubt, Interrupted, Mistake, Observed, Suspect};
+use smr_replica::confirmation::{Confirm, Doubt, Entry, Interrupted, Mistake, Observed, Suspect};
 use smr_replica::erasure::NextKey;
 use smr_replica::message::{PeerMessage, SlotResult};
 use smr_replica::orders::pause::{PauseAction, PauseOrder};
 use smr_replica::orders::time::SetTime;
 use smr_replica::programs::{Begins, Release};
-use smr_replica::settling::waits::{Overdue, Reason};
-use smr_replica::settling::{Account, CommandRun, Entry, Finding, Report};
 use smr_replica::staging::{Process, StagePlan, StageVote};
 use smr_replica::system::SystemCommand;
 use smr_replica::web::{KeyReport, Policy};
 use smr_replica::{
     Adopt, AgreedSettings, CheckpointOrder, Configuration, Genesis, Interruption, Message, NewAdministrator,
     NewPolicy, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
-    Reversal, Right, Rights, Scheduling, Stage, Statement, TimerOrder, Upgrade, Version, ZoneGrant,
-    ZoneReadmission,
+    Reversal, Right, Rights, Scheduling, Stage, Statement, TimerOrder, ZoneGrant, ZoneReadmission,
 };
 use smr_wire::client::CommandId;
 use smr_wire::frames::{ClientFrame, ContactFrame};
@@ -80,7 +77,6 @@ fn of_peers(message: &PeerMessage, genesis: &Genesis) -> Vec<PeerMessage> {
         }
         PeerMessage::Results { first, hashes } => vec![
             PeerMessage::ShareQuery { statement: Statement::Block(*first) },
-            PeerMessage::CommandResults { slot: *first, hashes: hashes.clone() },
             PeerMessage::HistoryQuery {
                 first: *first,
                 digests: (first.0..).map(Slot).zip(hashes.clone()).collect(),
@@ -117,6 +113,11 @@ pub(crate) fn to_contact(frame: &ClientFrame) -> Vec<ClientFrame> {
         rare.extend(CommandId::all(&request.call).into_iter().map(refute));
         let call = Call::Close { session: SessionId(1) };
         rare.push(ToContact::Request(Request { call, ..request.clone() }));
+        if let Call::TimedCommands { session, access, commands } = &request.call {
+            let commands = commands.iter().map(|timed| timed.command.clone()).collect();
+            let call = Call::Commands { session: *session, access: *access, commands };
+            rare.push(ToContact::Request(Request { call, ..request.clone() }));
+        }
     }
     rare.into_iter().map(Into::into).chain([frame.clone()]).collect()
 }
@@ -149,24 +150,20 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
     let number = Configuration::first(genesis).number;
     let readmission = ReadmissionCertificate::sign(key, service, ReplicaId(1), number, key.public());
     let grant = ZoneGrant::sign(key, service, key.public(), [key.public()].into(), at);
-    let run =
-        CommandRun { block: slot, place: Place { slot, position: 2, path: vec![1], history: service.0 } };
-    let write = Write { table: "t".into(), key: vec![7], value: Some(vec![1]) };
-    let finding = Finding::Ended(Account::new(None, &Outcome::Answer(vec![1]), vec![write]));
-    let root = Root { place: run.place.clone(), call: tentative::Call::of(ClientId(key.public()), b"book") };
+    let place = Place { slot, position: 2, path: vec![1], history: service.0 };
+    let root = Root { place: place.clone(), call: tentative::Call::of(ClientId(key.public()), b"book") };
     let suspects = vec![Suspect { root, entries: vec![Entry { table: "t".into(), key: vec![7] }] }];
     let observed = Some(Observed { mistake: Mistake::Changes, suspects });
     let votes = vec![(ReplicaId(1), key.sign(&service.0))];
     vec![
         SystemCommand::Fill { end: slot },
-        SystemCommand::Timers { end: slot },
         SystemCommand::TimerCredit { end: slot, total: 8 },
         SystemCommand::Confirm(Confirm { slot, results: vec![service.0], digest: service.0, votes }),
         SystemCommand::Doubt(Doubt {
             slot,
             observed,
             is_fallback: false,
-            disputed: vec![run.place.clone()],
+            disputed: vec![place],
             has_waited: true,
         }),
         SystemCommand::Repair { last: slot },
@@ -179,11 +176,6 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Rejoin(readmission),
         SystemCommand::RejoinInZone(Box::new(ZoneReadmission { readmission, grant })),
         SystemCommand::NextKey(NextKey { epoch: Epoch(2), key: genesis.members[0].encryption, at }),
-        SystemCommand::Overdue(Overdue {
-            end: slot,
-            reason: Reason::Witnessed { witness: ReplicaId(1), block: slot },
-        }),
-        SystemCommand::Report(Box::new(Report { run, word: "book".into(), finding, differs: true })),
     ]
 }
 
@@ -192,7 +184,6 @@ pub(crate) fn orders(genesis: &Genesis) -> Vec<Order> {
     let agreed = AgreedSettings { order: 1, settings: [("checkpoint_slots".into(), 70)].into() };
     let rights = Rights { order: 1, clients: Some([(key.public(), Right::Read)].into()) };
     vec![
-        Upgrade::sign(key, service, Version::LATEST).into(),
         Release::sign(key, service, 1, Begins::AtOnce, vec![service.0]).into(),
         NewSettings::sign(key, service, agreed).into(),
         NewRights::sign(key, service, rights).into(),

@@ -6,7 +6,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smr_app::Context;
 use smr_app::declared::Executing;
-use smr_app::host::JsonNumbers;
 use smr_commands::form::{self, Form};
 use smr_commands::json;
 use smr_wire::client::{ERROR_PREFIX, is_error};
@@ -131,6 +130,6 @@ fn write(result: &(impl Serialize + 'static), form: Form) -> Vec<u8> {
     if let Some(text) = text_of(result).filter(|text| !is_error(text.as_bytes())) {
         return form.reply(text.into());
     }
-    let stored = serde_json::to_vec(result).and_then(|text| json::canonical(&text, JsonNumbers::Exact));
+    let stored = serde_json::to_vec(result).and_then(|text| json::canonical(&text));
     stored.unwrap_or_else(|error| panic!("the result cannot be written as JSON: {error}"))
 }

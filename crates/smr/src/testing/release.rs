@@ -2,10 +2,8 @@
 
 use std::fmt;
 
-use smr_app::Behaviour;
-use smr_app::host::JsonNumbers;
-use smr_app::host::release::{Rehearsal, StateCopy};
-use smr_app::{Application, SlotRules};
+use smr_app::Application;
+use smr_app::host::release::Rehearsal;
 use smr_crypto::Digest;
 use smr_trial::interleavings::Schedule;
 use smr_trial::local::LocalReplica;
@@ -72,11 +70,10 @@ impl<A: Application> Service<A> {
     ) -> Result<Service<B>, Refused<A>> {
         let (slot, time) = (self.slot, self.now);
         let chunks = self.checkpoint.clone().unwrap_or_else(|| or_panic(self.replicas[0].checkpoint(slot)));
-        let copy =
-            StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact };
+        let rehearsal = Rehearsal { slot, chunks, time, seed: Digest::default() };
         let mut current = LocalReplica::seeded((self.make)(), Schedule::Auto, 1);
         let mut next = LocalReplica::seeded(make(), Schedule::Auto, 1);
-        let chunks = match Rehearsal::new(copy, Behaviour::LATEST).whole(&mut current, &mut next) {
+        let chunks = match rehearsal.whole(&mut current, &mut next) {
             Ok(chunks) => chunks,
             Err(why) => return Err(Refused { service: Box::new(self), why }),
         };
@@ -94,9 +91,9 @@ impl<A: Application> Service<A> {
         };
         next.replicas.iter_mut().for_each(|replica| or_panic(replica.restore(slot, chunks.clone())));
         next.checkpoint = Some(chunks);
-        let mut rules = SlotRules::of(Behaviour::LATEST);
-        rules.begins_release = true;
-        next.execute_under(Vec::new(), &rules);
+        let mut first = next.next_slot(Vec::new());
+        first.rules.begins_release = true;
+        next.execute_slot(&first);
         Ok(next)
     }
 }

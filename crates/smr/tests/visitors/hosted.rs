@@ -6,8 +6,8 @@ use smr::testing::User;
 use smr_app::host::snapshot_reads::{ReadPoint, run_here};
 use smr_app::host::tentative::{Call, Scope, SlotMode};
 use smr_app::{
-    AnyHost, Behaviour, CommandFault, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, LateOutcome,
-    Rulings, SlotRules, SlotWork,
+    AnyHost, CommandFault, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, LateOutcome, SlotRules,
+    SlotWork,
 };
 use smr_commands::form::{CATALOG, NO_SUCH_VERB};
 use smr_crypto::Digest;
@@ -31,7 +31,7 @@ impl Hosted {
         let (sender, events) = mpsc::channel();
         let sink = Arc::new(move |event| drop(sender.send(event)));
         let host = Host::new(Desk::new(), HostConfig::new(preset::auto()), sink).expect("valid settings");
-        let mut rules = SlotRules::of(Behaviour::LATEST);
+        let mut rules = SlotRules::default();
         rules.supervision.mode = SlotMode::Tentative;
         Hosted { host, events, slot: Slot(0), rules }
     }
@@ -39,9 +39,9 @@ impl Hosted {
     /// The reply, which is empty for a command that waits, and the late outcomes.
     fn execute(&mut self, command: HostCommand) -> (Vec<u8>, Vec<LateOutcome>) {
         self.slot = self.slot.next();
-        let (slot, time, seed, rulings) = (self.slot, Timestamp(1), Digest::default(), Rulings::default());
-        let work = SlotWork { slot, time, seed, commands: vec![command], timers: false, fill: true, rulings };
-        self.host.execute_under(work, self.rules.clone()).expect("the next slot");
+        let (slot, time, seed, rules) = (self.slot, Timestamp(1), Digest::default(), self.rules.clone());
+        let work = SlotWork { slot, time, seed, commands: vec![command], timers: false, fill: true, rules };
+        self.host.execute(work).expect("the next slot");
         Seeded::new(1).run(self.host.scheduler());
         let Some(HostEvent::Executed { mut outcomes, late, .. }) = self.events.try_iter().last() else {
             panic!("slot {slot} was not executed")
@@ -106,7 +106,7 @@ fn a_gateway_gets_the_exposed_catalog_and_pushes_and_calls_no_verb() {
 #[test]
 fn a_snapshot_read_enforces_allow_and_has_its_user() {
     let (time, seed) = (Timestamp(1), Digest::default());
-    let point = ReadPoint { slot: Slot(0), end: None, time, seed, behaviour: Behaviour::LATEST };
+    let point = ReadPoint { slot: Slot(0), end: None, time, seed };
     let commands = vec![ann(b"staff"), ann(b"invariant"), Caller::Anonymous(0).command(b"staff")];
     let reads = Hosted::new().host.readable().unwrap().begin(&point, commands, None);
     let replies = reads.into_iter().map(|read| String::from_utf8(reply(run_here(read).unwrap())).unwrap());

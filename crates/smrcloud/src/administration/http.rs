@@ -124,7 +124,7 @@ pub(crate) fn follow_at(
     if let Some(error) = &operation.error {
         return Err(Trouble::new(error).details(json!({ "operation": operation.id })));
     }
-    // An offer of release 0.3.0 keeps no answer.
+    // A stored operation may have no answer.
     let brief = Answer::new(&Map::new(), format!("the operation {} has succeeded", operation.id));
     let answer = operation.answer.take().unwrap_or(brief);
     Ok((operation, answer))

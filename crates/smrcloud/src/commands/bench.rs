@@ -48,7 +48,7 @@ pub(crate) struct Bench {
     /// `{client}` stands for the client's number, and `{pass}` for that of the repetition, both from 0. Other
     /// braces stay as they are. Repeat a line to give it more weight. Empty lines and those that begin with
     /// `#` are skipped. Those that begin with `!`, `&` or `=` belong to scripts of `try`, and are errors. The
-    /// file has at most 16 MiB, in UTF-8 or UTF-16, and is checked before the first command is sent.
+    /// file has at most 16 MiB, and is checked before the first command is sent.
     #[arg(long, value_name = "FILE", group = "load", conflicts_with_all = ["no_load", "seed"])]
     commands: Option<PathBuf>,
     /// Number of clients. Each has a session of its own, and waits for an answer before it sends the next
@@ -85,7 +85,7 @@ impl Bench {
 
     fn run_commands(&self, path: &Path, output: Output) -> Result<ExitCode, Trouble> {
         let name = path.display().to_string();
-        let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
+        let text = input::text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
         let Callee { descriptor, command_bytes_max, .. } = Callee::that_answers(&self.service)?;
         let file = CommandFile::parse(&text, Fit { clients: self.clients, command_bytes_max });
         let file = file.map_err(|why| Trouble::new(format!("{name}: {why}")))?;
@@ -146,13 +146,11 @@ impl Bench {
         let standard = standard(path.as_os_str()).filter(|_| !path.exists());
         let text = match standard {
             Some(text) => text.to_owned(),
-            None => input::java_text(path, WORKLOAD_BYTES_MAX).map_err(|error| {
+            None => properties(path).map_err(|error| {
                 Trouble::new(error).help("workload_a to workload_f, the standard mixes, need no file")
             })?,
         };
-        let other_file = |name: &str| {
-            input::java_text(Path::new(name), WORKLOAD_BYTES_MAX).map_err(|error| error.to_string())
-        };
+        let other_file = |name: &str| properties(Path::new(name)).map_err(|error| error.to_string());
         let workload = Workload::parse(&text, &name, &other_file).map_err(Trouble::in_file)?;
         if self.seconds.is_none() && workload.seconds.or(workload.operations).is_none() {
             return Err(Trouble::new(format!("{name} does not say how long to measure"))
@@ -251,6 +249,11 @@ fn counted(deployed: Option<&(ServiceDir, Record)>) -> Option<Counted> {
     Some(Counted(seen.replicas.iter().map(|replica| replica.status().map(counts)).collect()))
 }
 
+/// The text of a Java properties file. All its lines end with a newline.
+fn properties(path: &Path) -> Result<String, input::BadFile> {
+    Ok(input::text(path, WORKLOAD_BYTES_MAX)?.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -278,5 +281,14 @@ mod tests {
     fn only_a_wrong_answer_has_the_exit_code_of_a_broken_guarantee() {
         let code = |wrong| failed(Errors { text: String::new(), wrong }, "kv").exit_code();
         assert_eq!([code(0), code(1)], [Code::Failed, Code::Wrong]);
+    }
+
+    #[test]
+    fn a_workload_may_have_the_lines_of_any_system() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        for text in ["a\né\n", "a\r\né\r\n", "\u{feff}a\ré\r"] {
+            std::fs::write(&file, text).expect("a file");
+            assert_eq!(properties(file.path()).expect("text"), "a\né\n", "{text:?}");
+        }
     }
 }

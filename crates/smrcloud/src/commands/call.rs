@@ -227,14 +227,13 @@ impl Call {
             client.close().await;
             let Named { answer, proof, slot } =
                 named.map_err(|failure| explain(&failure, name))?.ok_or_else(|| {
-                    Trouble::new("--question needs the rules of release 0.4.0")
-                        .help("`smrcloud up` upgrades the service; nothing was executed")
+                    Trouble::new("the reply does not name the question, so it proves nothing about it")
                 })?;
             let answer = answer.map_err(|failure| explain(&failure, name));
             return Ok(Replied { answer, found: None, next: None, slot, proof: Some(proof) });
         }
         let call = async |client: &Client| match &marked {
-            Some(marked) => marked.call(client, command.clone(), until).await,
+            Some(marked) => marked.call(client, command.clone()).await,
             None => client.call_proven(command.clone()).await,
         };
         let (client, answer) = self.in_session(descriptor, key, call, until, output).await?;

@@ -90,7 +90,7 @@ impl Consumers {
         let Answer::Consumers(consumers) = self.ask(client, Verb::Consumers).await? else { return Ok(()) };
         let mut deliveries = Vec::new();
         for it in &consumers {
-            deliveries.extend(self.delivery(client, &it.consumer, delivery::Verb::Status).await?);
+            deliveries.push(self.direct(client, &it.consumer, delivery::Verb::Status).await?);
         }
         Ok(output.result(&Listed { consumers, deliveries }, |listed| match &listed.consumers[..] {
             [] => "The stream has no consumer.".to_owned(),
@@ -135,22 +135,9 @@ impl Consumers {
         consumer: &str,
         verb: delivery::Verb,
     ) -> Result<DeliveryStatus, Trouble> {
-        self.delivery(client, consumer, verb).await?.ok_or_else(|| {
-            Trouble::new("--skip, --retry and --redeliver need a service with the rules of release 0.4.0")
-                .help("docs/operating/upgrade.md says how to upgrade a service")
-        })
-    }
-
-    /// `None` under the rules of an earlier release.
-    async fn delivery(
-        &self,
-        client: &Client,
-        consumer: &str,
-        verb: delivery::Verb,
-    ) -> Result<Option<DeliveryStatus>, Trouble> {
         match client.delivery(&self.of.stream, self.name(consumer), verb).await {
-            Ok(Some(delivery::Answer::Status(status))) => Ok(Some(status)),
-            Ok(_) => Ok(None),
+            Ok(delivery::Answer::Status(status)) => Ok(status),
+            Ok(_) => Err(Trouble::new("the service has answered another question")),
             Err(failure) => Err(self.of.trouble(&failure)),
         }
     }

@@ -42,7 +42,7 @@ pub(super) struct Workload {
 impl CostFlags {
     pub(super) fn read(&self, blueprint: &Blueprint, output: Output) -> Result<Option<Workload>, Trouble> {
         let read = |path: &PathBuf| -> Result<CommandFile, Trouble> {
-            let text = input::unicode_text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
+            let text = input::text(path, COMMANDS_BYTES_MAX).map_err(Trouble::new)?;
             let file = CommandFile::parse(
                 &text,
                 Fit { clients: 1, command_bytes_max: blueprint.command_bytes_max() },

@@ -15,7 +15,7 @@ use smr_text::shell::quoted;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::WIDTH;
 
-use super::subject::{Builds, RuleFlags, description_in};
+use super::subject::{Builds, description_in};
 use super::trial::histories_in;
 use crate::arguments::{duration, own_name};
 use crate::output::{Output, Trouble};
@@ -52,12 +52,9 @@ pub(crate) struct Fuzz {
     /// The folder for the script of each finding.
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     out: PathBuf,
-    #[command(flatten)]
-    rules: RuleFlags,
     /// Generate nothing, but list the replies to recent commands of this service that the program changes.
     /// The exit code is 1 if a reply changes or the program fails, and 3 if no comparison was possible.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["seconds", "commands", "seed", "script", "out"])]
-    #[arg(conflicts_with_all = ["deterministic", "strict"])]
     against: Option<String>,
 }
 
@@ -71,7 +68,7 @@ impl Fuzz {
             check_runs(Path::new(word))?;
         }
         let examples: Vec<_> = self.script.iter().map(|path| histories_in(path)).collect::<Result<_, _>>()?;
-        let (builds, mut report) = (Builds::of(&self.program, self.rules, &[])?, Report::default());
+        let (builds, mut report) = (Builds::of(&self.program, &[])?, Report::default());
         builds.cancel_at_signals()?;
         for (number, build) in (1..).zip(&builds.all) {
             if builds.all.len() > 1 {

@@ -91,9 +91,6 @@ const SHARED_KEY: &str = "give all gateways of the service the same key file: a 
 
 const KEPT: Duration = Duration::from_secs(300);
 
-/// Time for which the gateway waits to learn whether the service keeps idempotency keys.
-const FIRST_SESSION: Duration = Duration::from_hours(24);
-
 const KEYS_FOR: Quantity =
     Quantity { kind: Kind::Duration, bare: Some(SECOND_MS), range: SECOND_MS..=7 * DAY_MS, example: "5m" };
 
@@ -238,16 +235,6 @@ impl Gateway {
         let ready =
             Ready { name: config.descriptor.name.clone(), listen, client: ClientId(key.identity().public()) };
         let gateway = self.connect(config, key)?;
-        let keeps_keys = gateway.follows_0_3(FIRST_SESSION);
-        tokio::spawn(async move {
-            if keeps_keys.await == Ok(false) {
-                output.warning(
-                    "the service behaves as before release 0.3.0, so idempotency keys live only in the memory of \
-                     this gateway: after its restart or at another gateway, a repeat runs again. `smrcloud up` \
-                     upgrades the service",
-                );
-            }
-        });
         output.event(&ready, |Ready { name, listen, .. }| {
             let api = if self.etcd.is_some() { "etcd's API" } else { "HTTP and gRPC" };
             let scheme = if self.tls_cert.is_some() { "https" } else { "http" };

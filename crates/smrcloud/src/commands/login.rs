@@ -57,11 +57,8 @@ impl Servers {
             return Err(Trouble::new(format!("the token would travel to {url} in plain text"))
                 .help("use https, or add --allow-http"));
         }
-        let authority = self
-            .ca
-            .map(|file| input::unicode_text(&file, AUTHORITY_BYTES_MAX))
-            .transpose()
-            .map_err(Trouble::new)?;
+        let authority =
+            self.ca.map(|file| input::text(&file, AUTHORITY_BYTES_MAX)).transpose().map_err(Trouble::new)?;
         Offer::with(offer::Login {
             urls: self.urls.into_iter().map(|(url, _)| url).collect(),
             token: token(file)?,
@@ -85,7 +82,7 @@ impl Login {
 fn token(file: &Path) -> Result<String, Trouble> {
     let typed = match input::is_dash(file) && stdin().is_terminal() {
         true => rpassword::prompt_password("Token: ").map_err(Trouble::new)?,
-        false => input::unicode_text(file, TOKEN_BYTES_MAX).map_err(Trouble::new)?,
+        false => input::text(file, TOKEN_BYTES_MAX).map_err(Trouble::new)?,
     };
     let token = typed.trim();
     let is_word = !token.is_empty() && token.chars().all(|c| c.is_ascii_graphic());

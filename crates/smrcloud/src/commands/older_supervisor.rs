@@ -36,11 +36,14 @@ pub(super) fn replace(
     let Some(pid) = supervisor(service).filter(|pid| is_outdated(*pid)) else { return Ok(()) };
     restart(home, service, tpm, "an earlier program", output)?;
     if let Some(pid) = supervisor(service).filter(|next| *next == pid || is_outdated(*next)) {
-        output.warning(&format!(
-            "the supervisor of {} (process {pid}) runs an earlier program, which takes no backups and removes \
-             settings if it does not know them. Restart it with this release",
-            service.name()
-        ));
+        let (name, release) = (service.name(), order(Path::new(&format!("/proc/{pid}/exe"))));
+        let what = format!("the supervisor of {name} (process {pid}) runs an earlier program");
+        // It would start its own executable on a converted state, and remove the settings that it does not
+        // know.
+        if release.is_some_and(Ordering::is_lt) {
+            return Err(Trouble::new(what).help("end it, and repeat this command; nothing has changed"));
+        }
+        output.warning(&format!("{what}; restart it"));
     }
     Ok(())
 }

@@ -112,7 +112,7 @@ impl Rescue {
             follower,
         };
         if self.stalled {
-            choices.log = Log::Stalled;
+            choices.log = Log::Accepted;
             self.stop_stalled(&service, &record.blueprint, output)?;
         }
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });

@@ -16,6 +16,7 @@ use smr_cloud::{DeployOptions, Home, ProgramSource};
 use smr_plan::{Application, Backups, Blueprint, ServiceName};
 
 use self::archived::Archived;
+use super::subject::description_in;
 use super::{plan, up};
 use crate::administration::Local;
 use crate::archive_access::{ArchiveAccess, is_archive, point};
@@ -58,7 +59,7 @@ pub(crate) struct Restore {
     /// Read the passphrase of the backup or the archive from this file instead of the terminal.
     #[arg(long, value_name = "FILE")]
     pub(super) passphrase_file: Option<PathBuf>,
-    /// Run this program instead of the one in the backup.
+    /// Run this program instead of the one in the backup: an executable, or the application of a description.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
     #[command(flatten)]
@@ -229,6 +230,11 @@ impl Restore {
             return Ok(with_program(backup, builds, blueprint, options));
         };
         let program = std::path::absolute(program).map_err(Trouble::new)?;
+        if let Some(file) = description_in(&[program.clone().into()]) {
+            let described = plan::blueprint(file)?;
+            (blueprint.application, blueprint.programs) = (described.application, described.programs);
+            return Ok(DeployOptions { base: input::directory_of(file).to_owned(), ..options });
+        }
         match &mut blueprint.application {
             Application::Builtin(builtin) => Err(Trouble::new(format!(
                 "--program would not be used: the backup is of the built-in `{builtin}`"

@@ -150,10 +150,7 @@ pub(super) fn kv_blueprint(protocol: &str) -> Blueprint {
 pub(super) fn alone(description: &Description) -> Blueprint {
     let mut blueprint = kv_blueprint("solo");
     blueprint.application = description.application.clone();
-    blueprint.rules = description.rules;
     blueprint.is_confined = description.is_confined;
-    // The prediction adds the confirmation to the time of a command.
-    blueprint.is_unconfirmed = true;
     blueprint.settings.clone_from(&description.settings);
     if let Some(scheduler) = &description.scheduler {
         (blueprint.scheduler, blueprint.is_scheduler_planned) = (scheduler.clone(), false);

@@ -191,7 +191,7 @@ fn archiving(file: &std::path::Path) -> Result<Archiving, Trouble> {
 }
 
 fn index(url_or_file: &str) -> Option<Index> {
-    let in_file = input::unicode_text(url_or_file.as_ref(), URL_BYTES_MAX);
+    let in_file = input::text(url_or_file.as_ref(), URL_BYTES_MAX);
     Index::new(in_file.as_deref().unwrap_or(url_or_file), tls(&system_roots()))
 }
 

@@ -1,7 +1,5 @@
 //! The program that `try` and `fuzz` run: a command, or the application of a description.
 
-mod rule_flags;
-
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -11,12 +9,12 @@ use smr_cloud::Subjects;
 use smr_plan::{Application, Blueprint};
 use tempfile::TempDir;
 
+use super::dev::project::only_description;
 use super::plan;
 use crate::input::directory_of;
 use crate::output::Trouble;
 use crate::services;
 use crate::stop::Stop;
-pub(super) use rule_flags::RuleFlags;
 
 pub(super) struct Builds {
     /// At least one.
@@ -26,15 +24,13 @@ pub(super) struct Builds {
 
 impl Builds {
     /// `flags` are those of `trial-replica`, for a command.
-    pub(super) fn of(words: &[OsString], rules: RuleFlags, flags: &[&str]) -> Result<Builds, Trouble> {
+    pub(super) fn of(words: &[OsString], flags: &[&str]) -> Result<Builds, Trouble> {
         let Some(description) = description_in(words) else {
-            let rules = rules.in_project()?;
-            let flags: Vec<&str> = rules.iter().map(String::as_str).chain(flags.iter().copied()).collect();
+            let zone = zone_flag();
+            let flags: Vec<&str> = zone.as_deref().into_iter().chain(flags.iter().copied()).collect();
             return Builds::served(&flags, words, Sources::read(Path::new("."), words));
         };
-        let mut blueprint = plan::blueprint(description)?;
-        blueprint.rules = rules.stated().or(blueprint.rules);
-        Builds::described(&blueprint, description)
+        Builds::described(&plan::blueprint(description)?, description)
     }
 
     pub(super) fn described(blueprint: &Blueprint, description: &Path) -> Result<Builds, Trouble> {
@@ -74,6 +70,14 @@ impl Builds {
         let command = [this.into()].into_iter().chain(verb).chain(words.iter().cloned()).collect();
         Ok(Builds { all: vec![Subject::new(command, sources)], _packs: None })
     }
+}
+
+/// The time zone of the project in the working directory. A command is tried also beside a description that
+/// is not finished yet.
+fn zone_flag() -> Option<String> {
+    let (_, description) = only_description().and_then(|file| plan::read(&file)).ok()?;
+    let Application::Command(commands) = &description.application else { return None };
+    commands.env.0.get("TZ").map(|zone| format!("--zone={zone}"))
 }
 
 /// The only word, if it names a description.

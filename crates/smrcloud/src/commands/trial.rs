@@ -17,7 +17,7 @@ use smr_text::words::{WIDTH, wrap};
 use smr_trial::interleavings::Anomaly;
 use smr_trial::{Printed, Program, Trial};
 
-use super::subject::{Builds, RuleFlags, description_in};
+use super::subject::{Builds, description_in};
 use crate::arguments::size;
 use crate::input;
 use crate::output::{Output, Trouble};
@@ -50,8 +50,6 @@ pub(crate) struct Try {
     /// Connect the application by TCP instead of a Unix socket.
     #[arg(long)]
     tcp: bool,
-    #[command(flatten)]
-    rules: RuleFlags,
     /// The command that starts the application, such as `python3 clinic.py`, or a service description.
     #[arg(required = true, trailing_var_arg = true)]
     command: Vec<OsString>,
@@ -69,7 +67,7 @@ impl Try {
         if is_described && self.tcp {
             return Err(Trouble::new("--tcp is for a command; a description has the key `transport`"));
         }
-        let builds = Builds::of(&self.command, self.rules, if self.tcp { &["--tcp"] } else { &[] })?;
+        let builds = Builds::of(&self.command, if self.tcp { &["--tcp"] } else { &[] })?;
         let verdict = fuzzed::check(&builds.all, &fuzzed, output)?;
         if cases.is_empty() && !fuzzed.is_empty() {
             return Ok(if conclude(&verdict, output)?.failure {

@@ -10,7 +10,6 @@ use smr_sdk_host::{Builds, Launch, Transport};
 use smr_trial::NotStarted;
 use smr_trial::server::{Hosted, IS_RUST, serve};
 
-use super::subject::RuleFlags;
 use crate::output::{Output, Trouble};
 use crate::trial_host;
 
@@ -19,9 +18,7 @@ pub(crate) struct TrialReplica {
     /// Connect the application by TCP instead of a Unix socket.
     #[arg(long)]
     tcp: bool,
-    #[command(flatten)]
-    rules: RuleFlags,
-    /// The time zone of a deterministic program, unless it is UTC.
+    /// The time zone of the program, unless it is UTC.
     #[arg(long, value_name = "NAME")]
     zone: Option<String>,
     /// The command is the name of a built-in application.
@@ -43,14 +40,13 @@ impl TrialReplica {
         let transport = if self.tcp { Transport::Tcp } else { Transport::Unix };
         let stated = [("TZ", self.zone), ("NODE_OPTIONS", std::env::var("NODE_OPTIONS").ok())];
         let stated = stated.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        let rules = self.rules.rules();
-        let variables = rules.variables(&stated.collect());
+        let variables = smr_sdk_host::variables(None, &stated.collect());
         let launch = Launch {
             command: self.command.clone(),
             dir: ".".into(),
             transport,
             builds: Builds::One,
-            rules,
+            secret: None,
             variables,
         };
         Ok(serve(|config, sink| match trial_host::start(launch, config, sink) {

@@ -127,9 +127,8 @@ fn grant(
 }
 
 fn read(path: &Path) -> Result<ZoneFile, Trouble> {
-    let file = input::open(path).map_err(Trouble::new)?;
-    let json = input::bytes_in(file, path, ZoneFile::BYTES_MAX).map_err(Trouble::new)?;
-    ZoneFile::parse(&json).map_err(|error| Trouble::new(format!("{}: {error}", path.display())))
+    let json = input::text(path, ZoneFile::BYTES_MAX).map_err(Trouble::new)?;
+    ZoneFile::parse(json.as_bytes()).map_err(|error| Trouble::new(format!("{}: {error}", path.display())))
 }
 
 fn supervise(path: &Path, output: Output) -> Result<(), Trouble> {

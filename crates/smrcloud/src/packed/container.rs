@@ -18,7 +18,7 @@ use std::process::{Command, Output, Stdio};
 use smr_crypto::Digest;
 use smr_node::program;
 use smr_pack::{Image, Pinned};
-use smr_sdk_host::Rules;
+use smr_sdk_host::Secret;
 
 /// The verb of the guard.
 pub(super) const GUARD: &str = "guard";
@@ -48,13 +48,13 @@ const OPTIONS: [&str; 12] = [
 ];
 
 /// Starts the guard. Returns the command that runs its container and passes on the output.
-pub(super) fn prepare(image: &Pinned, rules: &Rules) -> io::Result<Command> {
+pub(super) fn prepare(image: &Pinned, secret: Option<Secret>) -> io::Result<Command> {
     let (image, stated) = match image {
         Pinned::Contents(contents) => find(*contents).map(|image| (image.id, image.env))?,
         Pinned::Id(id) => (id.clone(), BTreeMap::new()),
     };
     let mut guard = program::command(&program::this());
-    let variables = rules.variables(&stated);
+    let variables = smr_sdk_host::variables(secret, &stated);
     guard.args([GUARD, &image]).args(variables.keys()).envs(&variables);
     // The guard has to survive when the replica kills this process group.
     let printed = guard.process_group(0).stdout(Stdio::piped()).spawn()?.stdout.expect("it is piped");

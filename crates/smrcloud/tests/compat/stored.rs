@@ -1,9 +1,10 @@
 //! Services and backups that releases stored open whole. `releases/README.md` describes the files.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use ruzstd::decoding::StreamingDecoder;
@@ -13,9 +14,6 @@ use smr_crypto::{Digest, IdentityKey};
 use smr_wire::{Descriptor, RequestNumber, SessionId};
 
 use super::ports::{Ports, sha256};
-
-/// A fixture has no copy of the program of its release, which would otherwise run once more to finish.
-const WITHOUT_PROGRAM: &[&str] = &["--replace-program"];
 
 const PASSPHRASE: &str = "a passphrase for tests\n";
 
@@ -28,7 +26,7 @@ const POLL: Duration = Duration::from_millis(100);
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_pbft_service_of_0_1_0_opens_with_its_checkpoints_and_its_log() {
     let service = Service::unpacked("0.1.0", "kv-pbft");
-    service.up(&[]);
+    service.up();
     service.verify().await;
 }
 
@@ -36,7 +34,7 @@ async fn a_pbft_service_of_0_1_0_opens_with_its_checkpoints_and_its_log() {
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_paxos_service_of_0_1_0_opens_with_its_sessions_timers_and_waiting_commands() {
     let service = Service::unpacked("0.1.0", "bank-paxos");
-    service.up(&[]);
+    service.up();
     service.verify().await;
 }
 
@@ -47,7 +45,7 @@ async fn a_paxos_service_of_0_1_0_opens_with_its_sessions_timers_and_waiting_com
 async fn a_replica_of_0_1_0_returns_from_a_backup_of_its_keys() {
     let service = Service::unpacked("0.1.0", "bank-paxos");
     fs::remove_dir_all(service.dir().join("replicas/1/store")).expect("a store");
-    service.up(&[]);
+    service.up();
     service.verify().await;
 }
 
@@ -55,7 +53,7 @@ async fn a_replica_of_0_1_0_returns_from_a_backup_of_its_keys() {
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_pbft_service_of_0_2_0_opens_after_changes_of_its_members_and_settings() {
     let service = Service::unpacked("0.2.0", "kv-changed");
-    service.up(WITHOUT_PROGRAM);
+    service.up();
     service.verify().await;
 }
 
@@ -63,7 +61,7 @@ async fn a_pbft_service_of_0_2_0_opens_after_changes_of_its_members_and_settings
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_minbft_service_of_0_2_0_opens_with_its_timers() {
     let service = Service::unpacked("0.2.0", "bank-minbft");
-    service.up(WITHOUT_PROGRAM);
+    service.up();
     service.verify().await;
 }
 
@@ -82,7 +80,7 @@ async fn a_backup_of_0_2_0_is_restored_with_its_timers() {
 #[tokio::test]
 async fn a_pbft_service_of_0_3_0_opens_with_its_timers() {
     let service = Service::unpacked("0.3.0", "bank-pbft");
-    service.up(WITHOUT_PROGRAM);
+    service.up();
     service.verify().await;
 }
 
@@ -90,6 +88,28 @@ async fn a_pbft_service_of_0_3_0_opens_with_its_timers() {
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_backup_of_0_3_0_is_restored_with_its_timers() {
     Service::restored("0.3.0", "bank-pbft").verify().await;
+}
+
+#[tokio::test]
+#[ignore = "starts real processes; .ci/run runs it"]
+async fn a_write_of_0_4_0_that_exists_only_as_votes_is_kept() {
+    let service = Service::unpacked("0.4.0", "kv-votes");
+    service.up();
+    service.verify().await;
+}
+
+#[tokio::test]
+#[ignore = "starts real processes; .ci/full runs it"]
+async fn drill_an_upgrade_survives_a_kill_after_each_step() {
+    for lines in 1.. {
+        let service = Service::unpacked("0.1.0", "bank-paxos");
+        if !service.kill_up_after(lines) {
+            return assert!(lines > 4, "`up` reports too few steps");
+        }
+        service.succeed(&["down", service.name]);
+        service.up();
+        service.verify().await;
+    }
 }
 
 /// A stored service in a home of its own. It is erased when the test ends.
@@ -142,11 +162,23 @@ impl Service {
         }
     }
 
-    fn up(&self, flags: &[&str]) {
+    fn up(&self) {
+        let output = self.up_command().output().expect("the program runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Kills `up` when it has reported so many lines. Returns whether it came that far.
+    fn kill_up_after(&self, lines: usize) -> bool {
+        let mut up = self.up_command().stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
+        let mut said = BufReader::new(up.stderr.take().expect("it is piped")).lines();
+        let is_reached = said.nth(lines - 1).is_some();
+        up.kill().and_then(|()| up.wait()).expect("a child");
+        is_reached
+    }
+
+    fn up_command(&self) -> Command {
         let description = self.fixture("toml").display().to_string();
-        self.succeed(
-            &[&["up", &description, "--detach", "--no-supervisor", "--trust-copies"], flags].concat(),
-        );
+        self.command(&["up", &description, "--detach", "--no-supervisor", "--trust-copies"])
     }
 
     /// The service has its old key, answers all calls as expected, and then has no replica in trouble.
@@ -199,9 +231,13 @@ impl Service {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().expect("the program runs")
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_smrcloud"));
         command.env("SMRCLOUD_HOME", self.home.path()).current_dir(self.home.path()).args(arguments);
-        command.output().expect("the program runs")
+        command
     }
 }
 

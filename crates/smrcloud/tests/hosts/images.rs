@@ -14,12 +14,12 @@ bin=$(value "$1" 'sys.base_prefix')/bin
 standard=$(value "$1" 'sysconfig.get_path("stdlib")')
 packages=$(value "$1" 'sysconfig.get_path("purelib")')
 sdk=$(value "$1" 'os.path.realpath(smrcloud.__path__[0])')
-libraries=$(ldd "$bin/python3" "$standard"/lib-dynload/*.so "$packages"/grpc/_cython/*.so |
+libraries=$(ldd "$bin/python3" "$standard"/lib-dynload/*.so "$packages"/google/_upb/*.so |
     grep -o '/[^ ]* (0x' | cut -d' ' -f1 | xargs realpath --no-symlinks | sort -u)
 tar --create --file "$2" --dereference --hard-dereference --mode=a+rX --exclude='*.opt-?.pyc' \
     --exclude="$standard"/{test,site-packages,'config-*',idlelib,ensurepip,lib2to3,tkinter} \
     --transform="s,^${packages#/},packages,;s,^${sdk#/},packages/smrcloud," \
-    "$bin/python3" "$standard" "$sdk" "$packages"/{grpc,google,typing_extensions.py} $libraries
+    "$bin/python3" "$standard" "$sdk" "$packages"/{google,typing_extensions.py} $libraries
 printf %s "$bin"
 "#;
 

@@ -34,7 +34,7 @@ use tempfile::TempDir;
 
 pub(crate) use dockerd::Dockerd;
 use names::Names;
-use namespace::Namespace;
+pub(crate) use namespace::Namespace;
 
 /// Tools without which there are no hosts.
 const TOOLS: [&str; 4] = ["dockerd", "ip", "nsenter", "unshare"];

@@ -16,12 +16,14 @@ use crate::processes::until;
 /// How long others may wait for a command without end: the stated limit of 5 s, and 3 s.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
-const CONFIRMED: &str = "";
-const UNCONFIRMED: &str = "confirm = false";
-
 /// The fuzzer would refuse this program.
-fn up_careless(kind: Kind, lines: &str) -> Deployed {
-    Deployed::up_example_with(kind, "careless", &format!("fuzz = 'off'\n{lines}"))
+fn up_careless(kind: Kind) -> Deployed {
+    Deployed::up_example_with(kind, "careless", "fuzz = 'off'")
+}
+
+/// Where machines only crash, its replicas would adopt one state by themselves.
+fn up_diverging(kind: Kind) -> Deployed {
+    Deployed::up_example_with(kind, "diverging", "fuzz = 'off'")
 }
 
 fn client(deployed: &Deployed, seed: u8) -> Client {
@@ -44,8 +46,8 @@ async fn book(client: Client, stop: Arc<AtomicBool>, booked: Arc<AtomicU32>) -> 
     longest
 }
 
-async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
-    let deployed = up_careless(kind, lines);
+async fn make_mistakes(kind: Kind, times: u32) {
+    let deployed = up_careless(kind);
     let (stop, booked) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
     let load = tokio::spawn(book(client(&deployed, 1), stop.clone(), booked.clone()));
     let careless = client(&deployed, 2);
@@ -53,33 +55,18 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
         Ok(certified) => String::from_utf8(certified.outcome).expect("text"),
         Err(failure) => failure.to_string(),
     };
-    // Under `confirm`, time without a core does not count. So only a sleeping command has a bound by the
-    // clock.
-    let endless = if lines == CONFIRMED { "sleep" } else { "spin" };
+    // Time without a core does not count. So only a sleeping command has a bound by the clock.
     for time in 0..times {
-        if lines == CONFIRMED {
-            for command in ["pid", "poison x", "scatter", endless] {
-                let reply = call(command.into()).await;
-                assert!(reply.contains("has had no effect"), "{command}: {reply}");
-                if time > 0 {
-                    assert!(call(command.into()).await.contains("in quarantine"), "{command}");
-                    let verb = command.split(' ').next().expect("a verb");
-                    assert!(deployed.run(&["resume", "kv", verb]).status.success());
-                }
+        for command in ["pid", "poison x", "scatter", "sleep"] {
+            let reply = call(command.into()).await;
+            assert!(reply.contains("has had no effect"), "{command}: {reply}");
+            if time > 0 {
+                assert!(call(command.into()).await.contains("in quarantine"), "{command}");
+                let verb = command.split(' ').next().expect("a verb");
+                assert!(deployed.run(&["resume", "kv", verb]).status.success());
             }
-            assert_eq!(call("who x".into()).await, "free");
-            continue;
         }
-        let began = Instant::now();
-        let reply = call("pid".into()).await;
-        // With crash faults, the contact answers before the others have executed the command.
-        assert!(kind.protocol == PAXOS.protocol || reply.contains("different replies"), "{reply}");
-        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
-        assert_eq!(call(format!("poison x{time}")).await, "ok");
-        let reply = call(endless.into()).await;
-        assert!(reply.contains("computed without end"), "{reply}");
-        let reply = call(format!("who x{time}")).await;
-        assert!(reply.contains("on which the replicas differ"), "{reply}");
+        assert_eq!(call("who x".into()).await, "free");
     }
     stop.store(true, Ordering::Relaxed);
     let longest = load.await.expect("no booking failed");
@@ -89,7 +76,7 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
     let said = String::from_utf8(deployed.run(&["status", "kv"]).stdout).expect("text");
     assert!(said.contains("\nscheduler auto; the program is atomic\n"), "{said}");
     let advice = deployed.status()["group"]["advice"].to_string();
-    for part in [&format!("`{endless}` in slot"), "`poison` in slot", "slots/x"] {
+    for part in ["`sleep` in slot", "`poison` in slot", "slots/x"] {
         assert!(advice.contains(part), "{part}: {advice}");
     }
     careless.close().await;
@@ -111,31 +98,19 @@ async fn make_mistakes(kind: Kind, lines: &str, times: u32) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/full runs it"]
 async fn drill_mistakes_of_a_program_cost_only_the_commands_that_make_them() {
-    make_mistakes(PBFT.on_disk(), CONFIRMED, 2).await;
+    make_mistakes(PBFT.on_disk(), 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_group_that_only_crashes_undoes_mistakes_as_well() {
-    make_mistakes(PAXOS.on_disk(), CONFIRMED, 1).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
-async fn drill_without_confirm_the_log_settles_mistakes_afterwards() {
-    make_mistakes(PBFT.on_disk(), UNCONFIRMED, 2).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/run runs it"]
-async fn a_group_that_only_crashes_settles_mistakes_as_well() {
-    make_mistakes(PAXOS.on_disk(), UNCONFIRMED, 1).await;
+    make_mistakes(PAXOS.on_disk(), 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real processes; .ci/run runs it"]
 async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
-    let deployed = up_careless(PAXOS, CONFIRMED);
+    let deployed = up_careless(PAXOS);
     // The space makes `call` ask first whether the program declares its commands.
     let booked = deployed.run(&["call", "kv", "book", "mon Ann"]);
     assert_eq!(booked.stdout, b"ok\n");
@@ -151,7 +126,7 @@ async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/full runs it"]
 async fn drill_different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
-    let deployed = up_careless(PAXOS.on_disk(), UNCONFIRMED);
+    let deployed = up_diverging(PBFT.on_disk());
     let succeeds = |words: &[&str]| {
         let output = deployed.run(words);
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -178,7 +153,7 @@ async fn drill_different_states_fail_the_check_and_the_advised_rescue_brings_che
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_stalled_service_in_memory_continues_under_a_new_key() {
-    let deployed = up_careless(PBFT, UNCONFIRMED);
+    let deployed = up_diverging(PBFT);
     let said = |line: &str| deployed.run(&Vec::from_iter(line.split(' ')));
     let succeeds = |line: &str| {
         let output = said(line);
@@ -215,9 +190,9 @@ async fn a_stalled_service_in_memory_continues_under_a_new_key() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn a_release_onto_different_states_names_the_adoption_that_lets_it_pass() {
-    let deployed = up_careless(PAXOS.on_disk(), UNCONFIRMED);
+    let deployed = up_diverging(PBFT.on_disk());
     assert!(deployed.run(&["call", "kv", "scatter"]).status.success());
-    let (first, next) = (super::example("careless"), deployed.description() + ".next");
+    let (first, next) = (super::example("diverging"), deployed.description() + ".next");
     fs::copy(&first, &next).expect("a copy");
     File::options().append(true).open(&next).and_then(|mut it| it.write_all(b"2")).expect("another build");
     let text = fs::read_to_string(deployed.description()).expect("a description");
@@ -236,9 +211,9 @@ async fn a_release_onto_different_states_names_the_adoption_that_lets_it_pass() 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes a minute; .ci/full runs it"]
 async fn extended_brake_on_a_full_log() {
-    let deployed = up_careless(PAXOS.on_disk(), UNCONFIRMED);
+    let deployed = up_diverging(PBFT.on_disk());
     let (client, mut booked) = (client(&deployed, 1), 0);
-    client.call(b"scatter".to_vec()).await.expect("it is answered at once");
+    client.call(b"scatter".to_vec()).await.expect("its reply is equal");
     let book = |number: u32| timeout(PAUSE_MAX, client.call(format!("book s{number} Ann").into_bytes()));
     while let Ok(Ok(_)) = book(booked).await {
         booked += 1;
@@ -246,7 +221,7 @@ async fn extended_brake_on_a_full_log() {
     }
     assert!(booked > 1000, "the service stops after {booked} slots");
     for order in [
-        "pause kv pid",
+        "pause kv scatter",
         "pause kv who",
         "resume kv who",
         "timers kv cancel --verb book",
@@ -258,5 +233,5 @@ async fn extended_brake_on_a_full_log() {
         println!("{order}: {:?}", began.elapsed());
     }
     assert_eq!(deployed.run(&["call", "kv", "who", &format!("s{}", booked - 1)]).stdout, b"Ann\n");
-    assert!(String::from_utf8_lossy(&deployed.run(&["call", "kv", "pid"]).stderr).contains("paused"));
+    assert!(String::from_utf8_lossy(&deployed.run(&["call", "kv", "scatter"]).stderr).contains("paused"));
 }

@@ -34,14 +34,9 @@ const OF_RUST: [Mistake; 4] = [
     ("recursion", "crash", ""),
 ];
 
-const OF_PYTHON: [Mistake; 4] = [
-    ("random", "differs", "random"),
-    ("time-zone", "differs", "time zone"),
-    ("host-name", "differs", "host name"),
-    ("exit", "crash", ""),
-];
+const OF_PYTHON: [Mistake; 2] = [("host-name", "differs", "host name"), ("exit", "crash", "")];
 
-/// In a deterministic Python program, these are no mistakes.
+/// In Python, these are no mistakes.
 const AGREED: [&str; 4] = ["hash-order", "clock", "random", "time-zone"];
 
 fn examples() -> PathBuf {
@@ -63,19 +58,15 @@ fn smrcloud(dir: &str, words: &[&str], program: &[PathBuf]) -> (Option<i32>, Val
 fn is_found(program: &[PathBuf], (switch, kinds, cause): Mistake) {
     let (mistaken, out, began) =
         ([program, &[switch.into()]].concat(), tempfile::tempdir().expect("a folder"), Instant::now());
-    let rule = format!("--deterministic={}", !AGREED.contains(&switch));
-    let (code, report) = smrcloud(
-        ".",
-        &["fuzz", &rule, "--commands", "10000", "--out", &out.path().to_string_lossy()],
-        &mistaken,
-    );
+    let (code, report) =
+        smrcloud(".", &["fuzz", "--commands", "10000", "--out", &out.path().to_string_lossy()], &mistaken);
     assert_eq!(code, Some(1), "{switch}: {report:#}");
     let finding = &report["findings"][0];
     let text = |field: &str| finding[field].as_str().expect("a text");
     println!("{switch}: {:.0?}, {} commands in its script", began.elapsed(), finding["commands"]);
     assert!(kinds.contains(text("kind")) && text("cause").contains(cause), "{switch}: {finding:#}");
     assert!(finding["commands"].as_u64().expect("a number") <= 6, "{switch}: {finding:#}");
-    let tried = |program| smrcloud(".", &["try", &rule, "--script", text("file")], program).0;
+    let tried = |program| smrcloud(".", &["try", "--script", text("file")], program).0;
     assert_eq!([tried(&mistaken), tried(program)], [Some(1), Some(0)], "{switch}: {finding:#}");
 }
 
@@ -231,7 +222,8 @@ fn up_refuses_a_new_program_that_loses_state_but_starts_it_again_once_it_is_acce
 #[ignore = "takes minutes, and needs Python; .ci/full runs it"]
 fn extended_the_other_mistakes_are_found() {
     is_found(&[example("wallets")], OF_BOTH[7]);
-    OF_BOTH.iter().chain(&OF_PYTHON).for_each(|mistake| is_found(&python("mistakes/wallets.py"), *mistake));
+    let mistakes = OF_BOTH.iter().chain(&OF_PYTHON).filter(|(switch, ..)| !AGREED.contains(switch));
+    mistakes.for_each(|mistake| is_found(&python("mistakes/wallets.py"), *mistake));
 }
 
 #[test]

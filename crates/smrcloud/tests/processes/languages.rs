@@ -10,7 +10,7 @@ mod import;
 mod reads;
 mod rehearsal;
 mod releases;
-pub(super) mod sdk;
+pub(crate) mod sdk;
 mod service;
 mod staged;
 mod surroundings;

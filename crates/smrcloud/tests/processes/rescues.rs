@@ -343,8 +343,8 @@ fn plant(deployed: &Deployed, liar: usize) {
     let genesis = Genesis::read(fs::read(dir.join("genesis.bin")).expect("a genesis")).expect("a genesis");
     let survivor = Survivor::read(&dir, &genesis, me).expect("a store");
     let slot = survivor.slots().next().expect("a checkpoint");
-    let (_, state) = survivor.state(slot, &genesis).expect("a state");
-    let (system, application) = state.read(&genesis).expect("a state");
+    let (_, state) = survivor.state(slot).expect("a state");
+    let (system, application) = state.read().expect("a state");
     let system = SystemState { time: system.time.plus_ms(1), ..system };
     let snapshot = Snapshot::new(&system, Section::of_all(&application));
     let checkpoint = Checkpoint { slot, digest: snapshot.digest() };

@@ -8,7 +8,7 @@ use smr_node::identity::Public;
 use smr_node::operator::Client;
 use smr_node::serve::{GENESIS_FILE, PublicFile};
 use smr_node::{NodePhase, NodeStatus};
-use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling, Version};
+use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling};
 use smr_transport::tls::ChannelKey;
 use smr_wire::Descriptor;
 use smr_wire::client::ProofKind;
@@ -41,20 +41,17 @@ impl Scattered {
         for (number, listen) in listen.iter().enumerate() {
             group.begin(number, listen.as_ref(), host).await;
         }
-        let genesis = Genesis::new(
-            FirstConfiguration {
-                name: "kv".to_owned(),
-                application: "kv".to_owned(),
-                protocol: ProtocolName::Paxos,
-                faults: 1,
-                members: group.replicas.iter().map(|replica| replica.public.clone().member()).collect(),
-                administrator: group.administrator.public(),
-                durable: true,
-                scheduling: Scheduling::sequential(),
-                config: Config { ceremony_ms: 300, ..Config::default() },
-            },
-            Version::LATEST,
-        );
+        let genesis = Genesis::new(FirstConfiguration {
+            name: "kv".to_owned(),
+            application: "kv".to_owned(),
+            protocol: ProtocolName::Paxos,
+            faults: 1,
+            members: group.replicas.iter().map(|replica| replica.public.clone().member()).collect(),
+            administrator: group.administrator.public(),
+            durable: true,
+            scheduling: Scheduling::sequential(),
+            config: Config { ceremony_ms: 300, ..Config::default() },
+        });
         for number in 0..listen.len() {
             let file = group.path(number).join(GENESIS_FILE);
             // The replica must not read half of it.

@@ -31,7 +31,6 @@ enum Hosts {
 
 /// Why a host may not be reached. It names no resolved address, which would reveal the private network.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Refusal {
     /// All of its addresses are private or special.
     #[error("{0} leads into a private network, and the operator of the offer has not listed it")]

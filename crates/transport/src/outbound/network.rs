@@ -3,12 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 /// A range such as `10.0.0.0/8`, or a single address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Network {
-    base: IpAddr,
-    prefix_bits: u32,
-}
+pub struct Network(IpNet);
 
 /// A text that is no [`Network`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -47,27 +46,21 @@ impl Network {
     /// An IPv4 address that is mapped into IPv6 counts as that IPv4 address.
     #[must_use]
     pub fn contains(&self, ip: IpAddr) -> bool {
-        let equal_bits = match (self.base, ip.to_canonical()) {
-            (IpAddr::V4(base), IpAddr::V4(ip)) => (base.to_bits() ^ ip.to_bits()).leading_zeros(),
-            (IpAddr::V6(base), IpAddr::V6(ip)) => (base.to_bits() ^ ip.to_bits()).leading_zeros(),
-            _ => return false,
-        };
-        equal_bits >= self.prefix_bits
+        self.0.contains(&ip.to_canonical())
     }
 
-    const fn v4([a, b, c, d]: [u8; 4], prefix_bits: u32) -> Network {
-        Network { base: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix_bits }
+    const fn v4(octets: [u8; 4], prefix_bits: u8) -> Network {
+        Network(IpNet::new_assert(IpAddr::V4(Ipv4Addr::from_octets(octets)), prefix_bits))
     }
 
-    const fn v6([a, b]: [u16; 2], prefix_bits: u32) -> Network {
-        Network { base: IpAddr::V6(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0)), prefix_bits }
+    const fn v6([a, b]: [u16; 2], prefix_bits: u8) -> Network {
+        Network(IpNet::new_assert(IpAddr::V6(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0)), prefix_bits))
     }
 }
 
 impl From<IpAddr> for Network {
     fn from(ip: IpAddr) -> Network {
-        let base = ip.to_canonical();
-        Network { base, prefix_bits: if base.is_ipv4() { Ipv4Addr::BITS } else { Ipv6Addr::BITS } }
+        Network(ip.to_canonical().into())
     }
 }
 
@@ -75,10 +68,12 @@ impl FromStr for Network {
     type Err = BadNetwork;
 
     fn from_str(text: &str) -> Result<Network, BadNetwork> {
-        let single = |ip: &str| ip.parse::<IpAddr>().map(Network::from).map_err(|_| BadNetwork);
-        let Some((ip, bits)) = text.trim().split_once('/') else { return single(text.trim()) };
-        let Network { base, prefix_bits: most } = single(ip)?;
-        Ok(Network { base, prefix_bits: bits.parse().ok().filter(|bits| *bits <= most).ok_or(BadNetwork)? })
+        // The parser of `ipnet` would keep a mapped address, whose range then contains nothing.
+        let address = |ip: &str| ip.parse().map(|ip: IpAddr| ip.to_canonical()).map_err(|_| BadNetwork);
+        let Some((ip, bits)) = text.trim().split_once('/') else {
+            return address(text.trim()).map(Network::from);
+        };
+        IpNet::new(address(ip)?, bits.parse().map_err(|_| BadNetwork)?).map(Network).map_err(|_| BadNetwork)
     }
 }
 

@@ -33,7 +33,6 @@ pub struct Anomaly {
 /// The kind of an [`Anomaly`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Kind {
     /// The replies and the state are those of no serial order.
     LostUpdate,

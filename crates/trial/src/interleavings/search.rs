@@ -54,7 +54,7 @@ impl Search<'_> {
         places: impl Iterator<Item = &'p Place>,
     ) -> Result<Vec<Chunk>, String> {
         let mut work = self.work.clone();
-        work.rulings.stops.extend(places.cloned());
+        work.rules.stops.extend(places.cloned());
         let ran = self.scratch.run(Schedule::Sequential, self.state, &work)?;
         without_waiting(&ran.state).map_err(|error| error.to_string())
     }
@@ -118,12 +118,12 @@ impl Search<'_> {
 
     /// The slot with `commands`, of which only those at the ascending positions of `part` run.
     fn only(&self, commands: &[HostCommand], part: &[usize]) -> SlotWork {
-        let SlotWork { slot, time, seed, ref rulings, .. } = *self.work;
-        let mut rulings = rulings.clone();
+        let SlotWork { slot, time, seed, ref rules, .. } = *self.work;
+        let mut rules = rules.clone();
         let stopped = (0..).take(commands.len()).filter(|at| part.binary_search(&(*at as usize)).is_err());
-        rulings.stops =
+        rules.stops =
             stopped.map(|position| Place { slot, position, path: Vec::new(), history: seed }).collect();
-        SlotWork { slot, time, seed, commands: commands.to_vec(), timers: false, fill: true, rulings }
+        SlotWork { slot, time, seed, commands: commands.to_vec(), timers: false, fill: true, rules }
     }
 }
 

@@ -1,9 +1,9 @@
-//! Records what the events of a host leave out: the commands that it starts by itself, and tracebacks.
+//! Records what the events of a host leave out: the commands that it starts, writes, and tracebacks.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smr_app::host::{Failed, Measured, Meter};
-use smr_app::{HostCommand, Place};
+use smr_app::{CommandResult, HostCommand, Place};
 use smr_wire::ClientId;
 
 use crate::interleavings::Started;
@@ -16,6 +16,7 @@ pub(super) struct Observer(Mutex<Observed>);
 struct Observed {
     started: Started,
     failures: Vec<Failure>,
+    results: Vec<CommandResult>,
 }
 
 impl Observer {
@@ -29,6 +30,10 @@ impl Observer {
 
     pub(super) fn take_failures(&self) -> Vec<Failure> {
         std::mem::take(&mut self.observed().failures)
+    }
+
+    pub(super) fn take_results(&self) -> Vec<CommandResult> {
+        std::mem::take(&mut self.observed().results)
     }
 
     fn observed(&self) -> MutexGuard<'_, Observed> {
@@ -50,5 +55,9 @@ impl Meter for Observer {
     fn failed(&self, command: Failed<'_>) {
         let failure = Failure { verb: command.word.to_owned(), why: command.traceback.to_owned() };
         self.observed().failures.push(failure);
+    }
+
+    fn completed(&self, results: &mut dyn Iterator<Item = CommandResult>) {
+        self.observed().results = results.collect();
     }
 }

@@ -4,9 +4,8 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use borsh::BorshSerialize;
-use smr_app::host::JsonNumbers;
-use smr_app::host::release::{self, Driven, Rehearsal, Report, StateCopy};
-use smr_app::{Behaviour, SlotRules, SlotWork};
+use smr_app::SlotWork;
+use smr_app::host::release::{self, Driven, Rehearsal, Report};
 use smr_crypto::Digest;
 use smr_wire::{Slot, Timestamp};
 
@@ -26,7 +25,7 @@ impl Responder {
     /// The encoded answer.
     pub(super) fn answer(&mut self, request: Request) -> io::Result<Vec<u8>> {
         match request {
-            Request::Execute(slot) => encoded(&self.execute(slot.0, slot.1)),
+            Request::Execute(work) => encoded(&self.execute(*work)),
             Request::Checkpoint(slot) => encoded(&self.checkpoint(slot)),
             Request::Restore(slot, chunks) => encoded(&self.restore(slot, chunks)),
             Request::KillAfter { steps } => {
@@ -54,9 +53,9 @@ impl Responder {
         }
     }
 
-    fn execute(&mut self, work: SlotWork, rules: SlotRules) -> Result<Result<Executed, Endless>, String> {
-        let (slot, began) = (work.slot, Instant::now());
-        let Outcomes { outcomes, late } = match self.replica.execute(work, rules) {
+    fn execute(&mut self, work: SlotWork) -> Result<Result<Executed, Endless>, String> {
+        let began = Instant::now();
+        let Outcomes { outcomes, late } = match self.replica.execute(work) {
             Ok(outcomes) => outcomes,
             Err(Stall::Endless(endless)) => return Ok(Err(endless)),
             Err(Stall::Failed(why)) => return Err(why),
@@ -64,7 +63,7 @@ impl Responder {
         Ok(Ok(Executed {
             outcomes,
             late,
-            results: self.replica.results(slot),
+            results: self.replica.take_results(),
             started: self.replica.take_started(),
             failures: self.replica.take_failures(),
             took_ms: began.elapsed().as_millis(),
@@ -92,8 +91,7 @@ impl Responder {
 }
 
 fn rehearsal_of(StateAt { slot, chunks, time }: StateAt) -> Rehearsal {
-    let copy = StateCopy { slot, chunks, time, seed: Digest::default(), json_numbers: JsonNumbers::Exact };
-    Rehearsal::new(copy, Behaviour::LATEST)
+    Rehearsal { slot, chunks, time, seed: Digest::default() }
 }
 
 fn encoded(answer: &Result<impl BorshSerialize, String>) -> io::Result<Vec<u8>> {

@@ -9,7 +9,7 @@ use smr_app::state::{Chunk, MigrationReport};
 use super::scratch::Spares;
 use super::{GRACE, Trial, Tried};
 use crate::error::TrialError;
-use crate::messages::{FIRST_VERSION, Request, StateAt};
+use crate::messages::{Request, StateAt};
 use crate::program::{Printed, Program};
 use crate::replica::{Replica, Role};
 
@@ -55,11 +55,7 @@ impl Trial {
             let current = std::mem::replace(&mut state.chunks, reversed.clone());
             next.ask::<()>(&Request::CheckReversed { current, reversed })?;
         }
-        let rehearse = Request::Rehearse(state.clone());
-        let report = match next.version {
-            FIRST_VERSION => next.ask(&rehearse).map(|()| Report::default())?,
-            _ => next.ask(&rehearse)?,
-        };
+        let report: Report = next.ask(&Request::Rehearse(state.clone()))?;
         report.check().map_err(TrialError::Failed)?;
         replicas[0].restore(slot, &state.chunks)?;
         compare(&mut replicas)?;
@@ -72,9 +68,6 @@ impl Trial {
 
 /// Fails if the last migrations of two processes have different results.
 fn compare(pair: &mut [Replica; 2]) -> Result<(), TrialError> {
-    if pair[0].version == FIRST_VERSION {
-        return Ok(());
-    }
     let [one, other] =
         pair.each_mut().map(|replica| replica.ask::<Vec<MigrationReport>>(&Request::Migrations));
     release::compare(&one?, &other?).map_err(TrialError::Failed)

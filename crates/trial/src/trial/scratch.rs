@@ -1,8 +1,7 @@
 //! The replicas on which a trial looks for lost updates and deadlocks.
 
-use smr_app::Behaviour;
+use smr_app::SlotWork;
 use smr_app::state::Chunk;
-use smr_app::{SlotRules, SlotWork};
 
 use crate::error::TrialError;
 use crate::interleavings::{Ran, Schedule, Scratch};
@@ -21,13 +20,12 @@ pub(super) struct Spares {
 pub(super) struct SparesOf<'a>(pub(super) &'a mut Spares, pub(super) &'a Program);
 
 impl SparesOf<'_> {
-    /// As [`Scratch::run`], under these rules.
-    pub(super) fn run_under(
+    /// As [`Scratch::run`], with the kind of a failure.
+    pub(super) fn try_run(
         &mut self,
         schedule: Schedule,
         state: &[Chunk],
         work: &SlotWork,
-        rules: &SlotRules,
     ) -> Result<Ran, TrialError> {
         let spare = match schedule {
             Schedule::Auto => &mut self.0.auto,
@@ -36,7 +34,7 @@ impl SparesOf<'_> {
         // After an error the replica is dropped, because it may still wait for a command.
         let mut replica = spare.take().map_or_else(|| Replica::start(self.1, Role::Spare(schedule)), Ok)?;
         replica.restore(work.slot.minus(1), state)?;
-        replica.give(work, rules)?;
+        replica.give(work)?;
         let endless = |_| TrialError::Failed("a command does not end".to_owned());
         let Executed { outcomes, late, results, .. } = replica.executed()?.map_err(endless)?;
         let state = replica.checkpoint(work.slot)?;
@@ -47,7 +45,6 @@ impl SparesOf<'_> {
 
 impl Scratch for SparesOf<'_> {
     fn run(&mut self, schedule: Schedule, state: &[Chunk], work: &SlotWork) -> Result<Ran, String> {
-        self.run_under(schedule, state, work, &SlotRules::of(Behaviour::LATEST))
-            .map_err(|error| error.to_string())
+        self.try_run(schedule, state, work).map_err(|error| error.to_string())
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use smr_app::{Behaviour, HostCommand, SlotRules};
+use smr_app::HostCommand;
 use smr_wire::Slot;
 
 use super::{Trial, Tried};
 use crate::error::TrialError;
-use crate::messages::{FIRST_VERSION, Request};
+use crate::messages::Request;
 use crate::processes::ran_and_waited;
 
 /// A trial that compares nothing any more, and starts no delayed command.
@@ -40,7 +40,7 @@ impl Stopwatch {
     pub fn execute(&mut self, commands: Vec<HostCommand>) -> Result<(Tried, Times), TrialError> {
         let (work, replica) = (self.trial.next_slot(commands), &mut self.trial.replicas[0]);
         let before = ran_and_waited(&self.processes);
-        replica.give(&work, &SlotRules::of(Behaviour::LATEST))?;
+        replica.give(&work)?;
         let executed = replica
             .executed()?
             .map_err(|endless| if endless.crashes { TrialError::Crashes } else { TrialError::Hangs })?;
@@ -70,8 +70,7 @@ impl Stopwatch {
     /// # Errors
     /// As [`Stopwatch::execute`].
     pub fn only_reads(&mut self, command: &[u8]) -> Result<bool, TrialError> {
-        let replica = &mut self.trial.replicas[0];
-        Ok(replica.version != FIRST_VERSION && replica.ask(&Request::OnlyReads(command.into()))?)
+        self.trial.replicas[0].ask(&Request::OnlyReads(command.into()))
     }
 
     /// As the application has declared.

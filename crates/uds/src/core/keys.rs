@@ -21,7 +21,6 @@ pub(super) const KEYS: LockId = LockId(usize::MAX);
 
 /// The keys of a lock. Keys are bytes, in lexicographic order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[non_exhaustive]
 pub enum Span {
     /// One key.
     Key(Vec<u8>),
@@ -31,7 +30,6 @@ pub enum Span {
 
 /// The tasks with which a task shares its keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-#[non_exhaustive]
 pub enum Access {
     /// All others that read.
     Read,

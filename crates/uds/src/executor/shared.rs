@@ -45,8 +45,6 @@ struct State {
 pub struct Suspension {
     /// Numbers of the waiting restartable tasks, in the order in which their waits began.
     pub waiting: Vec<u64>,
-    /// The digest of [`Scheduler::trace`](crate::Scheduler::trace).
-    pub trace: u64,
 }
 
 /// An entry of the agreed order.
@@ -296,8 +294,7 @@ impl Shared {
                 }
                 Effect::Suspended => {
                     let sink = state.suspensions.pop_front().expect("each suspension has a sink");
-                    let suspension =
-                        Suspension { waiting: state.core.recallable(), trace: state.core.trace() };
+                    let suspension = Suspension { waiting: state.core.recallable() };
                     drop(state);
                     // As with other sinks, the panic was printed and does not concern other tasks.
                     let _ = guarded(|| sink(suspension));

@@ -40,7 +40,7 @@ fn reads(slot: u8, signers: &[u8]) -> Branch {
 
 fn verify(proof: &CosignedProof) -> Result<bool, BadProof> {
     let keys = certificate(1).check(SERVICE, |_, _| true).unwrap();
-    Ok(Verifier::new(0).verify_certificate(&proof.claims(&keys, LEAF, &mut merkle::Climber::default())?))
+    Ok(Verifier::new(0).verify_all(&proof.claims(&keys, LEAF, &mut merkle::Climber::default())?))
 }
 
 fn request(nonce: u64) -> Request {

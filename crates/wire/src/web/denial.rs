@@ -14,7 +14,6 @@ pub struct Denial {
 
 /// What a client can do about a [`Denial`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Reason {
     /// `invalid`: a wrong service, signature or sender.
     Invalid,

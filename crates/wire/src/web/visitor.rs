@@ -31,7 +31,6 @@ pub struct Visitor {
 
 /// Names a visitor. It does not depend on the service, so it outlasts a restore under a new key.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Identity {
     /// A browser without a login, by its key.
     Anonymous(PublicKey),

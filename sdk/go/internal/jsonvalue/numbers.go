@@ -181,7 +181,8 @@ func fitsFloat(number string, bits int) bool {
 	if digits == significantDigits(shortest) {
 		return true
 	}
-	// A float can lie halfway between two shortest forms. Go writes the even one; 0.2.0 stored the larger.
+	// A float can lie halfway between two shortest forms. Go writes the even one, and a stored row
+	// may have the larger.
 	_, fraction, found := strings.Cut(shortest, ".")
 	return found && digits == significantDigits(new(big.Rat).SetFloat64(float).FloatString(len(fraction)))
 }

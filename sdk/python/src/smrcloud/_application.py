@@ -1,9 +1,9 @@
 """The declaration of an application: its containers and commands."""
 
 import inspect
+import os
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from datetime import timedelta
 from typing import Any, overload
 
@@ -14,8 +14,7 @@ from ._context import Context
 from ._generated import application_pb2 as pb
 from ._handlers import Handlers, Memory, Reply
 from ._migrations import Conversion, Converter
-from ._process import serve
-from ._rules import Rules
+from ._process import PROTOCOL_VERSION, serve
 from ._users import Allow, declare_allow
 from ._values import typed_codec
 lazy from ._determinism import install
@@ -33,13 +32,14 @@ class Application:
     """
 
     def __init__(self, name: str, *, atomic: bool | None = None) -> None:
-        self._rules = Rules.of_release()
-        if self._rules.is_deterministic:
+        # A client or a test may import the application, and keeps its interpreter as it is.
+        if "SMRCLOUD_HOST" in os.environ:
             install()
         self._atomic = atomic
-        self._declaration = pb.Declaration(name=name, keeps_fields=self._rules.keeps_fields)
-        self._declaration.atomic = not self._rules.is_legacy if atomic is None else atomic
-        self._handlers = Handlers(self._rules)
+        self._declaration = pb.Declaration(
+            version=PROTOCOL_VERSION, name=name, atomic=atomic is None or atomic, keeps_fields=True
+        )
+        self._handlers = Handlers()
         # Of the streams with `allow`, by the index of the container.
         self._event_types: dict[int, JsonType] = {}
         self._has_started = False
@@ -53,9 +53,7 @@ class Application:
 
         With `exact_numbers` instead, values may contain `Decimal`, and each fraction is read as one.
         """
-        codec = without_none(
-            self._codec(f"table `{name}`", value_type, self._rules, exact_numbers=exact_numbers)
-        )
+        codec = without_none(self._codec(f"table `{name}`", value_type, exact_numbers=exact_numbers))
         declared = pb.Container(name=name, kind=pb.Container.TABLE, json=True, row_schema=codec.row_schema())
         index = self._declare(declared)
         self._handlers.codecs[index] = codec
@@ -76,7 +74,7 @@ class Application:
         self, name: str, first: object, value_type: object = None, *, exact_numbers: bool = False
     ) -> Cell[Any]:
         """One JSON value, which is `first` until a command sets it. The rest is as for `table`."""
-        codec = self._codec(f"cell `{name}`", value_type, self._rules, exact_numbers=exact_numbers)
+        codec = self._codec(f"cell `{name}`", value_type, exact_numbers=exact_numbers)
         index = self._declare(pb.Container(name=name, kind=pb.Container.CELL, json=True))
         self._handlers.codecs[index] = codec
         return Cell(index, codec, first)
@@ -124,10 +122,9 @@ class Application:
         `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
         `allow` is as for `command`, and makes the stream readable.
         """
-        # Clients read events, so these get no unknown fields of a row.
-        rules = replace(self._rules, keeps_fields=False)
         place = f"stream `{name}`"
-        codec = self._codec(place, value_type, rules, exact_numbers=exact_numbers)
+        # Clients read events, so these get no unknown fields of a row.
+        codec = self._codec(place, value_type, exact_numbers=exact_numbers, keeps_fields=False)
         options = pb.Stream(
             readable=readable,
             until_acknowledged=until_acknowledged,
@@ -202,7 +199,7 @@ class Application:
                 is_private=private,
                 allow=declare_allow(allow, place),
             )
-            self._handlers.commands.append(Command(command, handler, scope, self._rules))
+            self._handlers.commands.append(Command(command, handler, scope))
             return handler
 
         return declare(usage) if callable(usage) else declare
@@ -256,7 +253,7 @@ class Application:
         for is_reverse, function in ((False, forward), (True, reverse)):
             if function is not None:
                 _check_synchronous(function)
-                conversions[is_reverse] = Conversion(migration, function, _scope_of_caller(), self._rules)
+                conversions[is_reverse] = Conversion(migration, function, _scope_of_caller())
         if len({each.is_json for each in conversions.values()}) > 1:
             raise TypeError(f"migration `{migration}`: both directions must convert bytes, or neither")
         change = pb.Convert(container=container, json=conversions[False].is_json, has_reverse=bool(reverse))
@@ -276,16 +273,17 @@ class Application:
         declare_types(commands, self._event_types, self._declaration)
         self._declaration.commands.extend(command.declared for command in commands)
         self._declaration.reads_samples |= any(command.arguments for command in commands)
-        self._declaration.version = _lowest_version(self._declaration)
         serve(self._declaration, self._handlers)
 
-    def _codec(self, place: str, value_type: object, rules: Rules, *, exact_numbers: bool) -> Codec[Any]:
+    def _codec(
+        self, place: str, value_type: object, *, exact_numbers: bool, keeps_fields: bool = True
+    ) -> Codec[Any]:
         if value_type is None:
-            return checked(json_codec(exact_numbers=exact_numbers), place, rules)
+            return checked(json_codec(exact_numbers=exact_numbers), place)
         if exact_numbers:
             raise TypeError(f"{place} has a type, so write Decimal there in place of exact_numbers")
         self._declaration.reads_samples = True
-        return typed_codec(value_type, place, rules)
+        return typed_codec(value_type, place, keeps_fields=keeps_fields)
 
     def _migrate(self, migration: pb.Migration) -> int:
         self._check_not_started()
@@ -304,20 +302,6 @@ class Application:
     def _check_not_started(self) -> None:
         if self._has_started:
             raise RuntimeError(f"application {self._declaration.name} has started; `run` must come last")
-
-
-def _lowest_version(declaration: pb.Declaration) -> int:
-    """A host that would ignore a part of the declaration refuses this version."""
-    if any(each.indexes or each.stream.HasField("age_ms_max") for each in declaration.containers):
-        return 5
-    streams = [each.stream for each in declaration.containers if each.kind == pb.Container.STREAM]
-    parts: list[pb.Command | pb.Stream] = [*declaration.commands, *streams]
-    if any(each.HasField("allow") for each in parts):
-        return 4
-    has_types = any(each.parameters or each.result_schema or each.is_private for each in declaration.commands)
-    if has_types or streams or declaration.migrations:
-        return 3
-    return 2 if declaration.atomic else 1
 
 
 def _scope_of_caller() -> Mapping[str, Any]:

@@ -15,7 +15,6 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from ._errors import LossyWrite
-from ._rules import Rules
 from ._shapes import DICTS, MISSING, SEQUENCES, Field, Record, Shape, origin, without_root
 
 _SCALARS = frozenset({str, int, float, bool, type(None)})
@@ -31,12 +30,9 @@ class Change(NamedTuple):
         return f"{place}, field `{self.path.removeprefix('.')}`" if self.path else place
 
 
-def report(found: Iterable[Change], place: str, rules: Rules) -> None:
+def refuse(found: Iterable[Change], place: str) -> None:
     for change in found:
-        subject = change.subject(place)
-        rules.refuse_or_warn(
-            subject, LossyWrite(f"{subject}: {change.reason}", change.path.removeprefix("."))
-        )
+        raise LossyWrite(f"{change.subject(place)}: {change.reason}", change.path.removeprefix("."))
 
 
 def changes(shape: Shape, given: Any, read: Any) -> list[Change]:

@@ -8,8 +8,7 @@ from datetime import timedelta
 from decimal import ROUND_HALF_UP, Context, Decimal
 from typing import Any, NoReturn
 
-from ._changes import report, untyped_changes, unwritable
-from ._rules import Rules
+from ._changes import refuse, untyped_changes, unwritable
 from ._shapes import DICTS
 
 read_with_decimals = json.JSONDecoder(parse_float=Decimal).decode
@@ -37,21 +36,19 @@ def json_codec(*, exact_numbers: bool) -> Codec[Any]:
     return Codec(lambda value: write(value).encode(), lambda data: read(data.decode()))
 
 
-def checked(untyped: Codec[Any], place: str, rules: Rules) -> Codec[Any]:
-    """Reports a value that would be read as another one."""
-    write = naming_the_field(untyped.encode, place, rules)
+def checked(untyped: Codec[Any], place: str) -> Codec[Any]:
+    """Refuses a value that would be read as another one."""
+    write = naming_the_field(untyped.encode, place)
 
     def encode(value: object) -> bytes:
         data = write(value)
-        report(untyped_changes(value), place, rules)
+        refuse(untyped_changes(value), place)
         return data
 
     return replace(untyped, encode=encode)
 
 
-def naming_the_field[T](write: Callable[[Any], T], place: str, rules: Rules) -> Callable[[Any], T]:
-    """Only under `strict`, since a handler may put the text of an error into its reply."""
-
+def naming_the_field[T](write: Callable[[Any], T], place: str) -> Callable[[Any], T]:
     def named(value: object) -> T:
         try:
             return write(value)
@@ -62,7 +59,7 @@ def naming_the_field[T](write: Callable[[Any], T], place: str, rules: Rules) -> 
                     error.args = (f"{change.subject(place)}: {change.reason}: {error}",)
             raise
 
-    return named if rules.is_strict else write
+    return named
 
 
 def without_none(codec: Codec[Any]) -> Codec[Any]:
@@ -134,7 +131,8 @@ def float_holds(text: str) -> bool:
         return True
     if not shortest.is_finite():
         return False
-    # A float can lie halfway between two shortest forms. Python writes the even one; 0.2.0 stored the larger.
+    # A float can lie halfway between two shortest forms. Python writes the even one, and a stored
+    # row may have the larger.
     half_up = Context(prec=len(shortest.as_tuple().digits), rounding=ROUND_HALF_UP)
     return stored == half_up.create_decimal_from_float(value)
 

@@ -11,11 +11,10 @@ from typing import Any
 
 from ._agreed import branch
 from ._annotations import ABSENT, Annotations, Unresolved, accepts_text, is_reply
-from ._changes import Change, changes, has_objects, report
+from ._changes import Change, changes, has_objects, refuse
 from ._codec import read_with_decimals
 from ._context import Context
 from ._generated import application_pb2 as pb
-from ._rules import Rules
 from ._values import write_value
 lazy from ._types import JsonType, schemas_of
 
@@ -24,12 +23,11 @@ class Command:
     """A handler. It gets text and gives a reply, until `resolve` finds other types in its annotations."""
 
     def __init__(
-        self, declared: pb.Command, handler: Callable[..., object], scope: Mapping[str, Any], rules: Rules
+        self, declared: pb.Command, handler: Callable[..., object], scope: Mapping[str, Any]
     ) -> None:
         self.declared = declared
         self.arguments: list[_Argument] = []
         self.result: JsonType | None = None
-        self._rules = rules
         self._handler = handler
         self._is_decorated = hasattr(handler, "__wrapped__")
         self._annotations = Annotations(handler, scope)
@@ -77,19 +75,19 @@ class Command:
         given = read_with_decimals(start.typed_arguments)
         values: dict[str, list[object]] = {}
         for argument in self.arguments:
-            values.setdefault(argument.parameter.name, []).extend(argument.read(given, self._rules))
+            values.setdefault(argument.parameter.name, []).extend(argument.read(given))
         return values
 
     def check_arguments(self, values: Sequence[object]) -> None:
-        """Reports an object that a timer or a further command would get as another one."""
+        """Refuses an object that a timer or a further command would get as another one."""
         repeated = [each for each in self.arguments if each.repeats] * len(values)
         for argument, value in zip(self.arguments + repeated, values, strict=False):
             if has_objects(value):
-                report(argument.changes(value), argument.type.place, self._rules)
+                refuse(argument.changes(value), argument.type.place)
 
     @property
     def refuses_by_text(self) -> bool:
-        """Whether version 0.2.0 could run the handler, where a text with `error: ` is a refusal."""
+        """Whether the handler replies with text, so that one with `error: ` is a refusal."""
         return self._has_usage and (self.result is None or self._is_decorated)
 
     @property
@@ -119,7 +117,7 @@ class Command:
         return None
 
     def _check_resolved(self, named: dict[str, object], *, is_strict: bool) -> None:
-        """Version 0.2.0 ignored annotations, so a handler that it could run still runs."""
+        """A handler that takes only the words of its usage runs without its annotations."""
         for name, annotation in named.items():
             if isinstance(annotation, Unresolved):
                 message = f"{self._place}, {name}: {annotation.reason}"
@@ -131,7 +129,7 @@ class Command:
         try:
             self.result = JsonType(annotation, f"{self._place}, its result")
         except TypeError:
-            # A decorator may write the result as text, and a program of version 0.2.0 had no other way.
+            # A decorator may write the result as text.
             if not self._is_decorated or self.arguments or not self._has_usage:
                 raise
 
@@ -175,11 +173,11 @@ class _Argument:
     parameter: Parameter
     type: _LazyJsonType
 
-    def read(self, given: dict[str, Any], rules: Rules) -> list[object]:
+    def read(self, given: dict[str, Any]) -> list[object]:
         if self.repeats:
             items = enumerate(given[self.name])
-            return [self.type.read_argument(f"{self.name}[{index}]", item, rules) for index, item in items]
-        return [self.type.read_argument(self.name, given[self.name], rules)] if self.name in given else []
+            return [self.type.read_argument(f"{self.name}[{index}]", item) for index, item in items]
+        return [self.type.read_argument(self.name, given[self.name])] if self.name in given else []
 
     def changes(self, value: object) -> list[Change]:
         try:

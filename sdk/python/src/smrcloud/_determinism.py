@@ -40,7 +40,7 @@ def install() -> None:
     except Exception as error:
         raise RuntimeError(
             f"the clock and the random numbers of {sys.executable} cannot be agreed: {error}. Use CPython "
-            "with ctypes, or set `deterministic = false` in [application] and take them from the context"
+            "with ctypes, and replace none of these functions before the application is created"
         ) from error
 
 

@@ -17,7 +17,6 @@ from ._errors import REFUSAL_PREFIX, Aborted, LossyWrite, Refusal
 from ._generated import application_pb2 as pb
 from ._migrations import Conversion
 from ._relay import Channel, Job
-from ._rules import Rules
 from ._run import NOTHING, Run, encode
 
 type Reply = str | bytes | None
@@ -31,7 +30,6 @@ class Memory:
 
 @dataclass
 class Handlers:
-    rules: Rules
     commands: list[Command] = field(default_factory=list)
     # By the index of the container.
     codecs: dict[int, Codec[Any]] = field(default_factory=dict)
@@ -51,7 +49,7 @@ class Handlers:
     def _execute(self, run: Run) -> bytes:
         start = run.start
         try:
-            with Using(Agreed(start.now_ms, start.seed) if self.rules.is_deterministic else None):
+            with Using(Agreed(start.now_ms, start.seed)):
                 outcome = self._call(Context(run, self._check_words), start)
         except Aborted:
             outcome = pb.Step()
@@ -118,7 +116,7 @@ def _outcome(command: Command, value: object) -> pb.Step:
     try:
         return pb.Step(result=command.result.write_result(value))
     except ValueError:
-        # Text stays a reply, as in version 0.2.0: a decorator may have written the annotated result as text.
+        # Text stays a reply: a decorator may have written the annotated result as text.
         if isinstance(value, str | bytes):
             return _reply(value)
         raise

@@ -9,7 +9,6 @@ from ._annotations import ABSENT, Annotations, Unresolved, is_bytes, is_optional
 from ._codec import BYTES, Codec, checked, write_exactly
 from ._context import Context
 from ._generated import application_pb2 as pb
-from ._rules import Rules
 from ._values import read_value, typed_codec
 
 type Converter = Callable[[Context, str, Any], object]
@@ -23,7 +22,7 @@ _UNTYPED: Codec[Any] = Codec(
 class Conversion:
     """One direction of a migration."""
 
-    def __init__(self, migration: str, function: Converter, scope: Mapping[str, Any], rules: Rules) -> None:
+    def __init__(self, migration: str, function: Converter, scope: Mapping[str, Any]) -> None:
         place = f"migration `{migration}`"
         annotations = Annotations(function, scope)
         if len(annotations.parameters) < 2:
@@ -34,18 +33,15 @@ class Conversion:
             raise TypeError(f"{place}: the old and the new value must both be bytes, or neither")
         self._function = function
         self._may_remove = is_optional(new)
-        self._old: Codec[Any] = _codec(old, place, rules) if self.is_json else BYTES
-        self._new: Codec[Any] = _codec(new, place, rules) if self.is_json else BYTES
+        self._old: Codec[Any] = _codec(old, place) if self.is_json else BYTES
+        self._new: Codec[Any] = _codec(new, place) if self.is_json else BYTES
 
     def convert(self, ctx: Context, batch: pb.Batch) -> pb.Converted:
         converted = pb.Converted()
-        row_seed = batch.row_seed
         for entry in batch.entries:
-            key, seed = entry.key, None
-            if row_seed:
-                seed = _seed_of_row(row_seed, key)
-                ctx._reseed(seed)
-            with branch(key, seed):
+            seed = _seed_of_row(batch.row_seed, entry.key)
+            ctx._reseed(seed)
+            with branch(entry.key, seed):
                 converted.entries.add(value=self._convert(ctx, entry))
         return converted
 
@@ -61,9 +57,9 @@ def _seed_of_row(row_seed: bytes, key: bytes) -> Seed:
     return lambda: hashlib.sha256(row_seed + key).digest()
 
 
-def _codec(annotation: object, place: str, rules: Rules) -> Codec[Any]:
+def _codec(annotation: object, place: str) -> Codec[Any]:
     if isinstance(annotation, Unresolved):
         raise TypeError(f"{place}: {annotation.reason}")
     if annotation in (ABSENT, Any):
-        return checked(_UNTYPED, place, rules)
-    return typed_codec(annotation, place, rules)
+        return checked(_UNTYPED, place)
+    return typed_codec(annotation, place)

@@ -13,8 +13,13 @@ from ._generated import application_pb2 as pb
 from ._handlers import Handlers
 from ._relay import RELAY_CALLS_MAX, Relay
 from ._sharing import Verbs, find_obstacle, log
-from ._stream import connect
+from ._stream import Stream
 from ._window import Window
+
+PROTOCOL_VERSION = 5
+
+# A host without one of them may replay a log whose commands gave other results.
+_RULES = {"deterministic", "strict", "keep-fields"}
 
 
 def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
@@ -23,6 +28,11 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
         print(f"Try this application with: smrcloud try -- python3 {sys.argv[0]}", file=sys.stderr)
         print(f"Run it as a service with:  smrcloud up {declaration.name}.toml", file=sys.stderr)
         sys.exit(2)
+    if not _RULES.issubset(os.environ.get("SMRCLOUD_RULES", "").split(",")):
+        sys.exit(
+            "this SDK needs a release that is deterministic and strict, and this one is not: release the "
+            "program with the current smrcloud, or install the SDK with which it was released"
+        )
     declaration.token = os.environ.get("SMRCLOUD_TOKEN", "")
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The replica's log is no terminal, so `print` would hold lines back.
@@ -30,12 +40,10 @@ def serve(declaration: pb.Declaration, handlers: Handlers) -> None:
 
     # Unlike an Event, a SimpleQueue is safe in a signal handler.
     ends: SimpleQueue[BaseException | None] = SimpleQueue()
-    with closing(connect(address)) as stream:
+    with closing(Stream(address)) as stream:
         verbs = Verbs(
             [command.usage for command in declaration.commands],
-            lambda: find_obstacle(
-                is_atomic=declaration.atomic, is_deterministic=handlers.rules.is_deterministic
-            ),
+            lambda: find_obstacle(is_atomic=declaration.atomic),
             log,
         )
         relay = Relay(

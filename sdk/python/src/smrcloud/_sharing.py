@@ -58,11 +58,11 @@ class Verbs:
             )
 
 
-def find_obstacle(*, is_atomic: bool, is_deterministic: bool) -> str | None:
+def find_obstacle(*, is_atomic: bool) -> str | None:
     """The reason why the runs of this process must not share a thread."""
-    if not (is_atomic and is_deterministic):
-        # Such a release may rely on a thread for each command.
-        return f"the application is not {'deterministic' if is_atomic else 'atomic'}"
+    if not is_atomic:
+        # Such a program may rely on a thread for each command.
+        return "the application is not atomic"
     if os.environ.get("SMRCLOUD_THREADS") == "1":
         return "SMRCLOUD_THREADS is 1"
     try:

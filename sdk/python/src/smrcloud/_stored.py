@@ -1,4 +1,4 @@
-"""Writes and reads the values of a typed table, cell, stream or migration, by the rules of the release."""
+"""Writes and reads the values of a typed table, cell, stream or migration."""
 
 from contextlib import suppress
 from typing import Any
@@ -6,24 +6,22 @@ from typing import Any
 from pydantic_core import from_json
 
 from ._agreed import branch
-from ._changes import Change, changes, report
+from ._changes import Change, changes, refuse
 from ._codec import Codec, naming_the_field, read_with_decimals, write_exactly
 from ._digit_dates import REASON
-from ._rules import Rules
 from ._types import JsonType, may_have_long_number
 from ._unknown_fields import Addition, additions, has_read_unknown, may_have_unknown, remember
 
 
 class StoredType:
-    def __init__(self, kind: JsonType, rules: Rules) -> None:
+    def __init__(self, kind: JsonType, *, keeps_fields: bool) -> None:
         self._type = kind
-        self._rules = rules
         self._validate = kind.adapter.validator.validate_json
         self._reads_plainly = bool(kind.direct and kind.direct.reads_plainly)
         # Only a float can round a number.
         self._may_round = bool(kind.direct and kind.direct.has_float)
-        self._keeps_fields = rules.keeps_fields and kind.shape.has_records
-        self._write = naming_the_field(write_exactly, kind.place, rules)
+        self._keeps_fields = keeps_fields and kind.shape.has_records
+        self._write = naming_the_field(write_exactly, kind.place)
 
     def codec(self) -> Codec[Any]:
         return Codec(self._encode, self._decode, self._encode_again, self._type.row_schema)
@@ -36,7 +34,7 @@ class StoredType:
         text = self._write(written)
         # A value that fails here would fail each later read.
         read = self._type.read(text)
-        report(changes(self._type.shape, value, read), self._type.place, self._rules)
+        refuse(changes(self._type.shape, value, read), self._type.place)
         if self._keeps_fields and (unknown := additions(self._type.shape, value, written)):
             self._add(unknown, written, self._read_aside(text))
             text = write_exactly(written)
@@ -75,7 +73,7 @@ class StoredType:
     def _check_dates(self, value: object, text: str) -> None:
         for path in self._type.digit_dates(value, text):
             subject = Change(REASON, path).subject(self._type.place)
-            self._rules.refuse_or_warn(subject, ValueError(f"{subject}: {REASON}"))
+            raise ValueError(f"{subject}: {REASON}")
 
     def _add(self, unknown: list[Addition], written: object, expected: object) -> None:
         """Leaves out a field that would undo the write, such as a former name that a validator reads."""

@@ -1,37 +1,18 @@
 """The stream of messages between an application and its host."""
 
-import os
 import socket
 from contextlib import suppress
-from typing import Protocol
 
 from ._generated import application_pb2 as pb
-lazy from ._grpc import GrpcStream
 
 MESSAGE_BYTES_MAX = 1 << 30
 
 _LENGTH_BYTES = 4
 
 
-class Stream(Protocol):
-    """One thread may send while another one receives."""
+class Stream:
+    """Each message follows its length. One thread may send while another one receives."""
 
-    def send(self, message: bytes) -> None:
-        """Takes an encoded `FromApplication`. If the stream has ended, `receive` reports that."""
-
-    def receive(self) -> pb.FromHost | None:
-        """The next message, or None at the end."""
-
-    def close(self) -> None: ...
-
-
-def connect(address: str) -> Stream:
-    if os.environ.get("SMRCLOUD_FRAMES") == "1":
-        return _Frames(address)
-    return GrpcStream(address)
-
-
-class _Frames:
     def __init__(self, address: str) -> None:
         if address.startswith("unix:"):
             self._socket = socket.socket(socket.AF_UNIX)
@@ -45,12 +26,14 @@ class _Frames:
         self._reader = self._socket.makefile("rb", 1 << 16)
 
     def send(self, message: bytes) -> None:
+        """Takes an encoded `FromApplication`. If the stream has ended, `receive` reports that."""
         try:
             self._socket.sendall(len(message).to_bytes(_LENGTH_BYTES, "big") + message)
         except OSError:
             self._shut_down()
 
     def receive(self) -> pb.FromHost | None:
+        """The next message, or None at the end."""
         try:
             head = self._reader.read(_LENGTH_BYTES)
             length = int.from_bytes(head, "big")

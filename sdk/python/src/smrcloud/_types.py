@@ -20,7 +20,6 @@ from ._codec import float_holds, write_exactly
 from ._digit_dates import QUOTED_NUMBER, REASON, digit_dates
 from ._direct import DirectForm
 from ._errors import Refusal
-from ._rules import Rules
 from ._shapes import DICTS, Shape
 
 _STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
@@ -51,7 +50,7 @@ class JsonType:
             text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
         return self.adapter.validator.validate_json(text)
 
-    def read_argument(self, name: str, value: object, rules: Rules) -> Any:
+    def read_argument(self, name: str, value: object) -> Any:
         """Refuses a value that has not this type, in the words of the host."""
         text = write_exactly(value)
         try:
@@ -66,7 +65,7 @@ class JsonType:
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps)
             raise Refusal(f"argument `{name}{path}`: {reason}") from None
         for path in self.digit_dates(read, text):
-            rules.refuse_or_warn(self.place + path, Refusal(f"argument `{name}{path}`: {REASON}"))
+            raise Refusal(f"argument `{name}{path}`: {REASON}")
         return read
 
     def digit_dates(self, value: object, text: str) -> Iterable[str]:

@@ -6,13 +6,12 @@ from decimal import Decimal
 from typing import Any
 
 from ._codec import Codec, float_holds, write_exactly
-from ._rules import Rules
 lazy from ._stored import StoredType
 lazy from ._types import JsonType, plain
 
 
-def typed_codec(annotation: object, place: str, rules: Rules) -> Codec[Any]:
-    return StoredType(JsonType(annotation, place), rules).codec()
+def typed_codec(annotation: object, place: str, *, keeps_fields: bool = True) -> Codec[Any]:
+    return StoredType(JsonType(annotation, place), keeps_fields=keeps_fields).codec()
 
 
 def write_value(value: object) -> str:

@@ -41,7 +41,7 @@ class SetAside(Exception):
 class _Lease(NamedTuple):
     epoch: int
     cursor: str
-    # Before release 0.4.0, each worker counts alone.
+    # Without it, each worker counts alone.
     counts_attempts: bool
 
 

@@ -26,22 +26,15 @@ class Service:
 
     It uses the `smrcloud` in $SMRCLOUD or on the PATH. The application's output goes to standard error.
     Every method raises `Differences` if the two processes did not do the same.
-
-    The application has the rules of the project's description, or all rules without one. `deterministic` and
-    `strict` override them.
     """
 
-    def __init__(
-        self, *command: str | os.PathLike[str], deterministic: bool | None = None, strict: bool | None = None
-    ) -> None:
+    def __init__(self, *command: str | os.PathLike[str]) -> None:
         name = os.environ.get("SMRCLOUD") or "smrcloud"
         program = shutil.which(name)
         if program is None:
             raise FileNotFoundError(f"{name} was not found: put it on the PATH, or its path into SMRCLOUD")
-        rules = {"deterministic": deterministic, "strict": strict}
-        flags = [f"--{rule}={json.dumps(is_on)}" for rule, is_on in rules.items() if is_on is not None]
         self._process = subprocess.Popen(
-            [program, "try", "--json", *flags, "--", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            [program, "try", "--json", "--", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
         assert self._process.stdin is not None
         assert self._process.stdout is not None
@@ -170,10 +163,9 @@ class Service:
             raise RuntimeError(f"`smrcloud try` ended with code {self._process.wait()}; see standard error")
         report = json.loads(answer)
         self._woken += (Outcome(each["reply"], each["fault"]) for each in report["woken"])
-        # SMRCloud 0.3.0 reports no parked timers and no events.
-        for each in report.get("parked", ()):
+        for each in report["parked"]:
             self._parked.append(Parked(each["name"], each["command"], each["reason"]))
-        for each in report.get("events", ()):
+        for each in report["events"]:
             self._events.setdefault(each["stream"], []).append(each["json"])
         if report["differences"]:
             raise Differences("\n".join(report["differences"]))

@@ -11,13 +11,13 @@ use smr_crypto::{Digest, PublicKey};
 use smr_uds::{Config, Seeded, Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use crate::host::tests::latest;
-use crate::host::timers::TIMERS_MAX;
+use crate::host::tests::marked;
+use crate::host::timers::TIMERS_BYTES_MAX;
 use crate::host::{Measured, Meter, SlotRules};
 use crate::state::{Chunk, Counter, Section, Sequence, State, Table, VALUE_BYTES_MAX};
 use crate::{
-    AnyHost, Application, CommandFault, CommandOutcome, Context, Correction, Deadlines, Host, HostCommand,
-    HostConfig, HostEvent, Place, Rulings, SlotWork, Strategy,
+    AnyHost, Application, CommandFault, CommandOutcome, Context, Host, HostCommand, HostConfig, HostEvent,
+    Place, SlotWork, Strategy,
 };
 
 /// Executes each command as a script: operations with `;` between them, whose results form the reply.
@@ -129,8 +129,6 @@ struct Bench {
     /// `None` if worker threads poll the tasks.
     order: Option<Seeded>,
     slot: Slot,
-    rulings: Rulings,
-    rules: SlotRules,
 }
 
 impl Bench {
@@ -142,14 +140,7 @@ impl Bench {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
         let host = Host::new(Scripts::new(), config, sink).unwrap();
-        Bench {
-            host,
-            events,
-            order: Some(Seeded::new(seed)),
-            slot: Slot(0),
-            rulings: Rulings::default(),
-            rules: latest(),
-        }
+        Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0) }
     }
 
     fn event(&mut self) -> HostEvent {
@@ -166,14 +157,9 @@ impl Bench {
         let caller = ClientId(PublicKey([0; 32]));
         let commands =
             commands.iter().map(|text| HostCommand { caller, command: text.as_ref().into() }).collect();
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..std::mem::take(&mut self.rulings) };
-        let (slot, time, seed) = (self.slot, Timestamp(self.slot.0), Digest::default());
-        self.host
-            .execute_under(
-                SlotWork { slot, time, seed, commands, timers: true, fill: true, rulings },
-                self.rules.clone(),
-            )
-            .unwrap();
+        let (slot, time, seed, rules) =
+            (self.slot, Timestamp(self.slot.0), Digest::default(), SlotRules::default());
+        self.host.execute(SlotWork { slot, time, seed, commands, timers: true, fill: true, rules }).unwrap();
         let HostEvent::Executed { outcomes, late, .. } = self.event() else { panic!("no slot") };
         let text = |outcome| match outcome {
             None => "waits".to_owned(),
@@ -318,12 +304,10 @@ fn a_limit_that_the_commit_meets_leaves_no_effect() {
     let mut bench = Bench::new(Config { spawned_max: 2, ..preset::auto() }, 1);
     assert_eq!(bench.slot(&["put 1 1; spawn put 2 1; spawn put 3 1; spawn put 4 1"]), ["TooManySpawned"]);
     assert_eq!(bench.slot(&["size"]), ["0"]);
-    let mut commands = vec![["after turn"; 64].join(";"); TIMERS_MAX / 64];
-    commands[0] = ["after turn"; 63].join(";");
-    commands.push("spawn put 2 1; put 1 1; after put 3 1; after put 4 1".to_owned());
+    let long = format!("after {}", "x".repeat(TIMERS_BYTES_MAX / 16));
+    let mut commands = vec![long.clone(); 16];
+    commands.push(format!("spawn put 2 1; put 1 1; after put 3 1; {long}"));
     let mut bench = Bench::new(preset::sequential(), 1);
-    // Only the releases before 0.3.0 limit the number of timers.
-    bench.rules = SlotRules::default();
     let refusal = "error: too many commands wait for their time; the command has had no effect";
     assert_eq!(bench.slot(&commands).last().unwrap(), refusal);
     assert_eq!(bench.host.application().numbers.view_at_rest().load().entries, 0);
@@ -346,12 +330,6 @@ fn a_sequence_causes_no_deadlock_and_gives_no_number_twice() {
     let mut restored = side_by_side();
     restored.restore(bench.slot, bench.checkpoint());
     assert_eq!(restored.slot(&["draw; draw"]), ["4 5"]);
-}
-
-#[test]
-fn under_the_rules_of_0_3_0_a_sequence_is_a_counter() {
-    let mut bench = Bench { rules: SlotRules::of(crate::Behaviour::V0_3_0), ..side_by_side() };
-    assert_eq!(bench.slot(&["draw; refuse", "draw"]), ["error: refused", "1"]);
 }
 
 #[test]
@@ -397,10 +375,10 @@ fn the_table_for_which_commands_wait_is_named() {
     let caller = ClientId(PublicKey([0; 32]));
     let commands =
         ["text 1 1; get 1", "text 1 1", "text 1 1"].map(|text| HostCommand { caller, command: text.into() });
-    let (slot, time, seed, rulings) = (Slot(1), Timestamp(1), Digest::default(), Rulings::default());
+    let (slot, time, seed, rules) = (Slot(1), Timestamp(1), Digest::default(), SlotRules::default());
     // Without a fill marker, the round stays open after the first turns.
-    let work = SlotWork { slot, time, seed, commands: commands.into(), timers: false, fill: false, rulings };
-    bench.host.execute_under(work, latest()).unwrap();
+    let work = SlotWork { slot, time, seed, commands: commands.into(), timers: false, fill: false, rules };
+    bench.host.execute(work).unwrap();
     bench.order.as_mut().unwrap().run(bench.host.scheduler());
     assert_eq!(bench.host.contention(), [("texts".into(), 2)]);
 }
@@ -479,17 +457,10 @@ fn a_wait_undoes_the_command_and_frees_its_locks_and_only_its_key_wakes_it() {
 }
 
 #[test]
-fn a_correction_precedes_all_commands_of_its_slot() {
+fn a_command_that_reads_a_marked_entry_has_no_effect() {
     let mut bench = side_by_side();
-    bench.slot(&["put 1 1; put 2 1"]);
-    let place = Place { slot: Slot(1), position: 0, path: Vec::new(), history: Digest::default() };
-    let correction = |key: u64, value| {
-        let (table, key) = ("numbers".to_owned(), key.to_be_bytes().to_vec());
-        Correction { block: Slot(1), place: place.clone(), table, key, value }
-    };
-    bench.rulings.corrections =
-        vec![correction(1, None), correction(2, Some(Some(7_u64.to_le_bytes().to_vec())))];
-    assert_eq!(bench.slot(&["get 2", "put 3 1; get 1", "get 3"]), ["7", "ReadsDiffering", "0"]);
+    bench.restore(Slot(1), marked("numbers", 2, &1_u64.to_be_bytes()));
+    assert_eq!(bench.slot(&["put 3 1; get 1", "get 3"]), ["ReadsDiffering", "0"]);
 }
 
 #[test]

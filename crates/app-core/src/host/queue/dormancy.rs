@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use super::{ExecutionQueue, KNOWN, Ticket};
-use crate::behaviour::Behaviour;
+use crate::host::SlotWork;
 use crate::host::migrations::{Dormant, Migrated};
-use crate::host::{SlotRules, SlotWork};
 
 /// Marks a task whose outcome is ignored, like that of a task from before a restore.
 const DROPPED: u64 = u64::MAX;
@@ -30,13 +29,13 @@ impl ExecutionQueue {
     }
 
     /// Whether the slot passes a dormant state by. Otherwise its migrations take effect.
-    pub(super) fn stays_dormant(&mut self, work: &SlotWork, rules: &SlotRules) -> bool {
-        let has_tasks = || !work.commands.is_empty() || work.timers || !work.rulings.corrections.is_empty();
+    pub(super) fn stays_dormant(&mut self, work: &SlotWork) -> bool {
+        let has_tasks = !work.commands.is_empty() || work.timers;
         // A program that awaits its release skips the other slots, so these must not change the state.
-        if rules.behaviour() >= Behaviour::V0_4_0 && has_tasks() {
+        if has_tasks {
             self.time = work.time;
         }
-        self.dormant.take_if(|_| rules.begins_release || has_tasks());
+        self.dormant.take_if(|_| work.rules.begins_release || has_tasks);
         self.dormant.is_some()
     }
 

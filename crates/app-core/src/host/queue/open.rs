@@ -6,7 +6,6 @@ use std::sync::Arc;
 use smr_wire::{Slot, Timestamp};
 
 use crate::application::Place;
-use crate::behaviour::Behaviour;
 use crate::call::Scope;
 use crate::host::activity::{Activity, May};
 use crate::host::tentative::end::Coverage;
@@ -18,9 +17,8 @@ pub(super) struct OpenSlot {
     pub(super) slot: Slot,
     /// The agreed time for all commands in the block.
     pub(super) time: Timestamp,
-    pub(super) behaviour: Behaviour,
-    /// Whether a replica may ask what its commands did: to settle a difference, or to name one in a replay.
-    pub(super) keeps_results: bool,
+    /// Whether its report names the commands.
+    pub(super) is_replay: bool,
     pub(super) paused: Vec<Scope>,
     /// `Some` until a tentative slot has its end.
     pub(super) awaited_end: Option<Coverage>,
@@ -32,8 +30,6 @@ pub(super) struct OpenSlot {
     pub(super) running: usize,
     /// Commands of the block that may not begin.
     stops: Vec<Place>,
-    /// Whether the operations of a command are limited.
-    is_limited: bool,
     /// Commands that have ended in the block, and all that others have spawned in it.
     pub(super) activities: Vec<Arc<Activity>>,
 }
@@ -73,14 +69,12 @@ impl OpenSlot {
         time: Timestamp,
         commands: usize,
         reply_bytes_max: u64,
-        (stops, is_limited): (Vec<Place>, bool),
-        behaviour: Behaviour,
+        stops: Vec<Place>,
     ) -> OpenSlot {
         OpenSlot {
             slot,
             time,
-            behaviour,
-            keeps_results: true,
+            is_replay: false,
             paused: Vec::new(),
             awaited_end: None,
             outcomes: vec![None; commands],
@@ -88,18 +82,13 @@ impl OpenSlot {
             room: ReplyRoom::new(reply_bytes_max),
             running: 0,
             stops,
-            is_limited,
             activities: Vec::new(),
         }
     }
 
     /// How long the command at `place` may run.
     pub(super) fn may(&self, place: &Place) -> May {
-        match self.is_limited {
-            _ if self.stops.contains(place) => May::NotBegin,
-            true => May::LockOften,
-            false => May::Unlimited,
-        }
+        if self.stops.contains(place) { May::NotBegin } else { May::LockOften }
     }
 
     /// Whether the block is complete: no command runs in it, so none can join it.
@@ -147,8 +136,11 @@ impl OpenSlot {
         }
     }
 
-    /// `results` are the hashes of what its commands did.
-    pub(super) fn report(self, results: Vec<u64>, pushes: Vec<LateOutcome>) -> HostEvent {
+    /// Its activities must be sorted.
+    pub(super) fn report(self, pushes: Vec<LateOutcome>) -> HostEvent {
+        let results = self.activities.iter().map(|activity| activity.hash()).collect();
+        let named = if self.is_replay { &self.activities[..] } else { &[] };
+        let words = named.iter().map(|activity| activity.word().to_owned()).collect();
         let late = self.late.into_iter().map(|(place, outcome)| LateOutcome {
             slot: place.slot,
             position: place.position,
@@ -159,6 +151,7 @@ impl OpenSlot {
             outcomes: self.outcomes,
             late: late.chain(pushes).collect(),
             results,
+            words,
         }
     }
 }
@@ -175,8 +168,7 @@ mod tests {
     /// The block after 100 replies of at least 300 bytes, starting with number `first`. Every second one is
     /// late.
     fn report(first: u32) -> HostEvent {
-        let mut open =
-            OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, (Vec::new(), false), Behaviour::LATEST);
+        let mut open = OpenSlot::new(Slot(2), Timestamp(0), 100, 2000, Vec::new());
         for number in (first..100).chain(0..first) {
             let part = if number % 2 == 0 { Part::Own(number as usize) } else { Part::Late };
             let reply = vec![0; 300 + number as usize / 10];
@@ -188,7 +180,7 @@ mod tests {
             let held: usize = open.outcomes.iter().flatten().chain(open.late.values()).map(bytes).sum();
             assert!(held <= 2000, "{held} bytes of replies are held, but there is room for 2000");
         }
-        open.report(Vec::new(), Vec::new())
+        open.report(Vec::new())
     }
 
     #[test]

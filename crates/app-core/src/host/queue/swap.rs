@@ -19,7 +19,7 @@ impl ExecutionQueue {
     }
 
     pub(in crate::host) fn import(&mut self, time: Timestamp, waiting: Vec<Arc<PendingCommand>>) {
-        (self.time, self.carried, self.compares) = (time, waiting, true);
+        (self.time, self.carried) = (time, waiting);
     }
 
     pub(in crate::host) fn continue_after(&mut self, slot: Slot) {

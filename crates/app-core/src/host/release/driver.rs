@@ -16,7 +16,6 @@ use std::time::Duration;
 use smr_uds::{Seeded, Workers};
 
 use crate::host::{AnyHost, EventSink, HostEvent};
-use crate::state::State;
 
 /// A host whose commands run. Dropping it waits for its threads, unless it was [abandoned](Driver::abandon).
 pub struct Driver {
@@ -46,12 +45,6 @@ impl Driver {
     #[must_use]
     pub fn host(&self) -> &dyn AnyHost {
         &*self.host
-    }
-
-    /// Whether the application declares a stream.
-    #[must_use]
-    pub fn has_streams(&self) -> bool {
-        self.host.containers().is_some_and(State::has_streams)
     }
 
     /// Waits for the next event, and calls `give_up` after each `pause` without one. A seeded driver calls it

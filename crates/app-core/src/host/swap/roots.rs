@@ -92,7 +92,7 @@ impl<A: Application> Swappable for Host<A> {
 
 impl<A: Application> Inner<A> {
     pub(in crate::host) fn export(&self, waiting: Vec<Arc<PendingCommand>>, restores: u64, to: &Exported) {
-        let host = HostState::new(0, waiting, &self.timers).at(self.queue().time);
+        let host = HostState::new(waiting, &self.timers).at(self.queue().time);
         let dormant = self.queue().dormant_state();
         let application = unless_panicking(|| {
             // A replica that has restarted passes on this state, too.

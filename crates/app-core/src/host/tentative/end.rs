@@ -42,7 +42,7 @@ impl SlotEnd {
     pub(in crate::host) fn new(ending: Ending, state: Option<&State>, timers: &Timers) -> SlotEnd {
         let Ending { slot, coverage, time, ended, waited, waiting, carried, dormant } = ending;
         let after = After {
-            host: HostState::new(0, carried, timers).at(time),
+            host: HostState::new(carried, timers).at(time),
             waiting,
             is_dormant: dormant.is_some(),
             stored: dormant.or_else(|| state.map(State::stored)).map(Arc::new),

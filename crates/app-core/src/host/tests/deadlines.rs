@@ -2,11 +2,11 @@
 
 use super::*;
 
-/// Executes slots whose commands know their times.
+/// Executes a slot with timers, whose first command may have a deadline.
 fn timed(bench: &mut Bench, work: SlotWork, deadline: Option<u64>) -> Vec<HostEvent> {
     let deadlines = deadline.into_iter().map(|deadline| (0, Timestamp(deadline))).collect();
-    let rulings = Rulings { deadlines: Some(deadlines), ..Rulings::default() };
-    bench.host.execute_under(SlotWork { timers: true, rulings, ..work }, latest()).unwrap();
+    let rules = SlotRules { deadlines, ..SlotRules::default() };
+    bench.host.execute(SlotWork { timers: true, rules, ..work }).unwrap();
     bench.run()
 }
 
@@ -36,9 +36,8 @@ fn a_command_that_waits_at_its_deadline_ends_without_effect() {
 fn a_command_that_another_one_wakes_after_its_deadline_does_not_run() {
     let mut bench = Bench::sequential();
     timed(&mut bench, work(1, &["pay 1 5"]), Some(1003));
-    let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-    let too_late = SlotWork { time: Timestamp(1003), rulings, ..work(2, &["move 0 1 9"]) };
-    bench.host.execute_under(too_late, latest()).unwrap();
+    let too_late = SlotWork { time: Timestamp(1003), ..work(2, &["move 0 1 9"]) };
+    bench.host.execute(too_late).unwrap();
     assert_eq!(late_outcomes(&bench.run()), [EXPIRED]);
     assert_eq!(bench.replies(3, &["move 0 1 0"]), ["9"]);
 }
@@ -111,13 +110,13 @@ fn a_wait_of_the_application_ends_at_its_limit_also_after_a_restore() {
 }
 
 #[test]
-fn commands_without_times_are_stored_as_before() {
+fn the_empty_parts_at_the_end_of_a_header_take_no_bytes() {
     let place = Place { slot: Slot(1), position: 2, path: vec![3], history: Digest::default() };
     let command = PendingCommand::child(place, ClientId(PublicKey([7; 32])), b"pay".to_vec());
-    let kept = HostState::new(5, vec![Arc::new(command)], &Timers::new(false));
+    let kept = HostState::new(vec![Arc::new(command)], &Timers::new(false));
     let bytes = Chunk::split_others(&kept.header()).unwrap().0;
-    let first_form = [
-        &5_u64.to_le_bytes()[..],
+    let expected = [
+        &0_u64.to_le_bytes()[..],
         &1_u32.to_le_bytes(),
         &1_u64.to_le_bytes(),
         &2_u32.to_le_bytes(),
@@ -129,5 +128,5 @@ fn commands_without_times_are_stored_as_before() {
         b"pay",
         &0_u32.to_le_bytes(),
     ];
-    assert_eq!(bytes[..], first_form.concat());
+    assert_eq!(bytes[..], expected.concat());
 }

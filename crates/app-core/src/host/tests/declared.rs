@@ -48,13 +48,13 @@ impl Declared<Both> for Both {
 }
 
 /// The reply of an application that is not atomic, and of one that is.
-fn replies(command: &[u8], numbers: JsonNumbers) -> [Vec<u8>; 2] {
+fn replies(command: &[u8]) -> [Vec<u8>; 2] {
     [false, true].map(|is_atomic| {
         let mut bench =
             Bench::of(Both { state: State::new(), is_atomic }, HostConfig::new(preset::sequential()));
         let mut work = work(1, &[""]);
         work.commands[0].command = command.to_vec();
-        bench.host.execute_under(work, SlotRules::new(numbers)).unwrap();
+        bench.host.execute(work).unwrap();
         let Some(HostEvent::Executed { mut outcomes, .. }) = bench.run().pop() else {
             panic!("not executed")
         };
@@ -65,18 +65,17 @@ fn replies(command: &[u8], numbers: JsonNumbers) -> [Vec<u8>; 2] {
 
 #[test]
 fn the_declarations_that_judge_a_command_also_execute_it() {
-    assert_eq!(replies(b"declared", JsonNumbers::Exact), [b"declared"; 2]);
+    assert_eq!(replies(b"declared"), [b"declared"; 2]);
 }
 
 #[test]
 fn only_an_exception_gives_its_fault_and_other_replies_keep_their_bytes() {
-    for reply in replies(b"raise", JsonNumbers::Exact) {
+    for reply in replies(b"raise") {
         assert!(decode(reply).unwrap_err().ends_with("it raised E"));
     }
     for bytes in [LOOKS_RAISED, b"error: \xffsmrcloud\xff E", b"error: \xffsmrcloud\xff"] {
-        assert_eq!(replies(bytes, JsonNumbers::Exact).map(|reply| decode(reply).unwrap()), [bytes; 2]);
+        assert_eq!(replies(bytes).map(|reply| decode(reply).unwrap()), [bytes; 2]);
     }
-    assert_eq!(replies(LOOKS_RAISED, JsonNumbers::Rounded), [LOOKS_RAISED; 2]);
 }
 
 #[test]
@@ -86,9 +85,9 @@ fn declarations_that_do_not_know_allow_get_no_command_of_a_visitor() {
         Bench::of(Both { state: State::new(), is_atomic: true }, HostConfig::new(preset::sequential()));
     let work = SlotWork { commands: vec![of_visitor(b"declared")], ..work(1, &[]) };
     let refusal = CommandOutcome::Answer(crate::declared::UNDECLARED.to_vec());
-    bench.host.execute_under(work.clone(), latest()).unwrap();
+    bench.host.execute(work.clone()).unwrap();
     assert_eq!(plain(bench.run()), [executed(1, vec![Some(refusal.clone())], Vec::new())]);
     let SlotWork { slot, time, seed, commands, .. } = work;
-    let point = ReadPoint { slot, end: None, time, seed, behaviour: Behaviour::LATEST };
+    let point = ReadPoint { slot, end: None, time, seed };
     assert_eq!(run_here(bench.host.readable().unwrap().begin(&point, commands, None).remove(0)), Ok(refusal));
 }

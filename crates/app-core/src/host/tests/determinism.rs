@@ -49,7 +49,7 @@ fn events_of(
                 executor.run(host.scheduler());
             }
         };
-        host.execute_under(busy(slot), latest()).unwrap();
+        host.execute(busy(slot)).unwrap();
         poll();
         if slot.is_multiple_of(10) {
             host.checkpoint(Slot(slot), Strategy::Quiescent).unwrap();
@@ -102,7 +102,7 @@ fn a_replica_that_begins_at_a_snapshot_continues_like_the_others() {
 #[test]
 fn a_host_that_is_dropped_drops_its_application() {
     let bench = Bench::sequential();
-    bench.host.execute_under(work(1, &["audit"]), latest()).unwrap();
+    bench.host.execute(work(1, &["audit"])).unwrap();
     drop(bench.host);
     // The host owns the only sender, so the channel closes with it.
     assert!(bench.events.recv().is_err());
@@ -117,16 +117,16 @@ fn a_command_that_waits_at_a_snapshot_answers_in_a_slot_that_arrives_during_the_
     let sink: EventSink = Arc::new(move |event| {
         if let HostEvent::Checkpointed { .. } = &event {
             let host = host_of_sink.lock().unwrap().as_ref().unwrap().upgrade().unwrap();
-            host.execute_under(work(2, &[]), latest()).unwrap();
+            host.execute(work(2, &[])).unwrap();
         }
         sender.lock().unwrap().send(event).unwrap();
     });
     let host = Arc::new(Host::new(Ledger::default(), HostConfig::new(preset::sequential()), sink).unwrap());
     *waiting.lock().unwrap() = Some(Arc::downgrade(&host));
-    host.execute_under(work(1, &["pay 1 5"]), latest()).unwrap();
+    host.execute(work(1, &["pay 1 5"])).unwrap();
     host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
     Seeded::new(1).run(host.scheduler());
-    host.execute_under(work(3, &["move 0 1 6"]), latest()).unwrap();
+    host.execute(work(3, &["move 0 1 6"])).unwrap();
     Seeded::new(1).run(host.scheduler());
     let events: Vec<HostEvent> = events.try_iter().collect();
     assert_eq!(events.len(), 4, "{events:?}");
@@ -139,7 +139,7 @@ fn fill_markers_after_a_snapshot_have_the_same_effect_on_running_and_restored_ho
         let config = HostConfig::new(preset::by_name(name, 3).unwrap());
         let fill = |slot, commands: &[&str]| SlotWork { fill: true, ..work(slot, commands) };
         let mut first = Bench::new(config);
-        first.host.execute_under(fill(1, &["pay 1 5"]), latest()).unwrap();
+        first.host.execute(fill(1, &["pay 1 5"])).unwrap();
         first.run();
         first.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
         let (_, chunks) = taken(&first.run()[0]);
@@ -147,11 +147,11 @@ fn fill_markers_after_a_snapshot_have_the_same_effect_on_running_and_restored_ho
         second.host.restore(Slot(1), chunks);
         second.run();
         let rest = |bench: &mut Bench| {
-            bench.host.execute_under(fill(2, &[]), latest()).unwrap();
+            bench.host.execute(fill(2, &[])).unwrap();
             let mut events = bench.run();
             assert_eq!(events.len(), 1, "{name}: the marker lets the restarted command reach its wait");
-            bench.host.execute_under(work(3, &["move 0 1 6", "move 1 2 3"]), latest()).unwrap();
-            bench.host.execute_under(fill(4, &[]), latest()).unwrap();
+            bench.host.execute(work(3, &["move 0 1 6", "move 1 2 3"])).unwrap();
+            bench.host.execute(fill(4, &[])).unwrap();
             bench.host.checkpoint(Slot(4), Strategy::Quiescent).unwrap();
             events.extend(bench.run());
             events

@@ -73,7 +73,6 @@ struct Pair {
     hosts: [Bench; 2],
     slot: u64,
     rules: SlotRules,
-    stops: Vec<Place>,
     ahead_ms: u64,
     chunks: Vec<Chunk>,
 }
@@ -86,7 +85,7 @@ impl Pair {
             let jobs = Jobs { done: state.counter("done"), rows: state.table("rows"), events, state };
             Bench { executor: Seeded::new(seed), ..Bench::of(jobs, HostConfig::new(scheduler)) }
         });
-        Pair { hosts, slot: 0, rules: latest(), stops: Vec::new(), ahead_ms: 0, chunks: Vec::new() }
+        Pair { hosts, slot: 0, rules: SlotRules::default(), ahead_ms: 0, chunks: Vec::new() }
     }
 
     /// Returns the last reply. Only a slot without commands starts timers.
@@ -96,9 +95,9 @@ impl Pair {
         work.commands.iter_mut().zip(commands).for_each(|(own, given)| own.command = given.as_ref().into());
         work.time = work.time.plus_ms(self.ahead_ms);
         (work.timers, work.fill) = (commands.is_empty(), true);
-        (work.rulings.deadlines, work.rulings.stops) = (Some(Deadlines::new()), self.stops.clone());
+        work.rules = self.rules.clone();
         let [first, second] = self.hosts.each_mut().map(|bench| {
-            bench.host.execute_under(work.clone(), self.rules.clone()).unwrap();
+            bench.host.execute(work.clone()).unwrap();
             bench.host.checkpoint(work.slot, Strategy::Quiescent).unwrap();
             let events = bench.run();
             (events[0].clone(), taken(&events[1]).1, bench.host.timers())
@@ -186,8 +185,7 @@ fn many_timers_are_paused_in_batches_and_use_no_budget() {
     let mut pair = Pair::new(false, preset::sequential());
     pair.slot(&["after put a"; 2100]);
     pair.slot(&["after count"]);
-    (pair.rules.supervision.paused, pair.rules.timers.budget) =
-        (vec![(scope("put"), Timestamp(5000))], Some(1));
+    (pair.rules.supervision.paused, pair.rules.timers.budget) = (vec![(scope("put"), Timestamp(5000))], 1);
     assert_eq!([pair.tick(), pair.tick()], [0, 1]);
     assert_eq!(
         (pair.hosts[0].host.timers().waiting, pair.hosts[0].host.due()),
@@ -270,7 +268,7 @@ fn a_timer_or_spawned_command_with_a_fault_is_parked_with_its_reason() {
                 "set a unknown",
                 "set b wait",
             ]);
-            pair.stops.push(Place {
+            pair.rules.stops.push(Place {
                 slot: Slot(2),
                 position: u32::MAX,
                 path: vec![0],
@@ -305,13 +303,16 @@ fn a_failed_timer_does_not_replace_the_one_that_has_taken_its_name() {
     assert_eq!(pair.hosts[0].host.due(), Some(Timestamp(1902)));
 }
 
+/// Sets a timer that is too long for a page.
+fn listed_count() -> String {
+    format!("after count {}", "x".repeat(TIMER_COMMAND_BYTES_MAX))
+}
+
 #[test]
 fn timers_of_the_list_are_parked_and_cancelled_like_others() {
     let mut pair = Pair::new(true, preset::auto());
     let long = format!("raise {}", "x".repeat(2 * TIMER_COMMAND_BYTES_MAX));
-    pair.rules = SlotRules::of(Behaviour::V0_2_0);
-    pair.slot(&["after count", &format!("after {long}")]);
-    pair.rules = latest();
+    pair.slot(&[listed_count(), format!("after {long}")]);
     pair.slot(&["set a/1 count", "set a/2 count", "set b count"]);
     assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);
     assert!(HostState::read(&pair.chunks).unwrap().0.parked_timers().any(|it| it.command == long.as_bytes()));
@@ -320,14 +321,6 @@ fn timers_of_the_list_are_parked_and_cancelled_like_others() {
     assert_eq!(pair.order(TimerAction::Retry, TimerSelection { name: Some("b".into()), ..verb("count") }), 1);
     assert_eq!(pair.order(TimerAction::Retry, verb("count")), 2);
     assert_eq!(HostState::read(&pair.chunks).unwrap().0.pages.page_bytes(), 0);
-}
-
-#[test]
-fn a_slot_of_release_0_3_0_keeps_no_timer() {
-    let mut pair = Pair::new(true, preset::auto());
-    pair.rules = SlotRules::of(Behaviour::V0_3_0);
-    pair.slot(&["emit 10", "after emit 1", "set a raise", "spawn panic"]);
-    assert_eq!((pair.tick(), pair.timers().len()), (1, 0));
 }
 
 #[test]
@@ -341,7 +334,7 @@ fn timers_for_which_the_scheduler_has_no_room_start_later() {
 fn timers_keep_within_the_budget_and_each_verb_begins_slowly() {
     let mut pair = Pair::new(true, preset::auto());
     pair.slot(&[["after quick"; 50], ["after slow"; 50]].concat());
-    pair.rules.timers.budget = Some(20);
+    pair.rules.timers.budget = 20;
     assert_eq!([(); 6].map(|()| pair.tick()), [4, 12, 28, 48, 54, 62]);
 }
 
@@ -362,9 +355,7 @@ fn a_large_change_takes_several_slots_in_which_no_timer_starts() {
 #[test]
 fn a_change_does_not_cancel_the_timers_that_a_later_one_parks() {
     let mut pair = Pair::new(true, preset::auto());
-    pair.rules = SlotRules::of(Behaviour::V0_2_0);
-    pair.slot(&["after count"]);
-    pair.rules = latest();
+    pair.slot(&[listed_count()]);
     let selection = TimerSelection { states: vec![TimerStateKind::Parked], ..TimerSelection::default() };
     pair.rules.timers.changes.push(TimerChange { action: TimerAction::Cancel, selection });
     assert_eq!(pair.order(TimerAction::Park, verb("count")), 0);

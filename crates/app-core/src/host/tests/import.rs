@@ -76,10 +76,7 @@ impl Service {
             bench.run();
         }
         self.slot += 1;
-        bench
-            .host
-            .execute_under(SlotWork { commands, fill: true, ..work(self.slot, &[]) }, latest())
-            .unwrap();
+        bench.host.execute(SlotWork { commands, fill: true, ..work(self.slot, &[]) }).unwrap();
         bench.host.checkpoint(Slot(self.slot), Strategy::Quiescent).unwrap();
         let [HostEvent::Executed { outcomes, .. }, checkpoint] = &bench.run()[..] else {
             panic!("not executed")

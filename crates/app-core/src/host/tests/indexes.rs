@@ -6,7 +6,7 @@ mod ward;
 use self::ward::{Chance, MIGRATIONS, NAMES, Node, Standby, Version, Ward};
 use super::tentative::under;
 use super::*;
-use crate::host::release::{Driven, Rehearsal, StateCopy};
+use crate::host::release::{Driven, Rehearsal};
 use crate::host::swap::{Migrating, Roots, Transition, swappable};
 use crate::host::tentative::SlotMode;
 use crate::state::Migration;
@@ -43,15 +43,15 @@ fn exactly_one_of_concurrent_commands_gets_unique_values() {
 #[test]
 fn a_timer_that_an_index_refuses_is_parked() {
     let mut node = node(INDEXED, "put 1 a 1;later put 2 b 1");
-    let mut rules = latest();
-    rules.timers.budget = Some(8);
-    node.execute(&[], Vec::new(), rules);
+    let mut rules = SlotRules::default();
+    rules.timers.budget = 8;
+    node.execute(&[], rules);
     assert_eq!(node.host.timers().parked, 1);
 }
 
 #[test]
 fn a_query_beside_a_guard_of_its_table_is_a_fault() {
-    let outcomes = node(INDEXED, "put 1 a 1").execute(&["guarded"], Vec::new(), latest());
+    let outcomes = node(INDEXED, "put 1 a 1").execute(&["guarded"], SlotRules::default());
     assert_eq!(outcomes, [CommandOutcome::Fault(Fault::Panicked.into())]);
 }
 
@@ -97,21 +97,10 @@ fn a_release_keeps_an_unchanged_index_and_leaves_nothing_of_a_dropped_one() {
 }
 
 #[test]
-fn a_correction_of_a_row_corrects_its_entries() {
-    let agreed = smr_wire::encode(&("c", 3_u8));
-    for (value, found) in [(Some(Some(agreed)), r#"[(1, ("c", 3))]"#), (Some(None), "[]"), (None, "[]")] {
-        let states = ["put 1 a 1", "put 1 bb 2"].map(|command| {
-            let mut node = Node::new(Ward::new(INDEXED), 1);
-            node.execute(&[command], Vec::new(), latest());
-            let CommandResult { place, writes, .. } =
-                node.host.result(Slot(1), &WhichCommand::Nth(0)).unwrap();
-            assert_eq!(writes.len(), 1, "replicas vote on rows alone");
-            let correction =
-                Correction { block: Slot(1), place, table: "old".into(), key: vec![1], value: value.clone() };
-            assert_eq!(text(node.execute(&["find 0"], vec![correction], latest()).remove(0)), found);
-            node.call(&["put 1 d 4;check 1"]);
-            node.checkpoint()
-        });
-        assert_eq!(states[0], states[1]);
-    }
+fn a_marked_row_is_in_no_index_until_it_is_written() {
+    let mut node = Node::new(Ward::new(INDEXED), 1);
+    node.restore(Slot(1), marked("old", crate::state::STRIPES, &[1]));
+    assert_eq!(node.call(&["find 0"]), ["[]"]);
+    node.call(&["put 1 c 3;check 1"]);
+    assert_eq!(node.call(&["find 0"]), [r#"[(1, ("c", 3))]"#]);
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::tentative::under;
 use super::*;
 use crate::application::declared::Origin;
-use crate::host::release::{self, Driven, Report, StateCopy};
+use crate::host::release::{self, Driven, Rehearsal, Report};
 use crate::host::swap::{Migrating, Transition, swappable};
 use crate::host::tentative::SlotMode;
 use crate::state::{BATCH_ENTRIES_MAX, Converter, Counter, Migration, MigrationReport, Table, Unconverted};
@@ -110,7 +110,7 @@ impl Node {
         Node { bench, slot: 0, unread: Vec::new() }
     }
 
-    fn restoring(shop: Shop, seed: u64, state: &StateCopy) -> Result<Node, String> {
+    fn restoring(shop: Shop, seed: u64, state: &Rehearsal) -> Result<Node, String> {
         let mut node = Node { slot: state.slot.0, ..Node::new(shop, seed) };
         node.bench.host.restore(state.slot, state.chunks.clone());
         let [HostEvent::Restored { result, .. }] = &node.bench.run()[..] else { panic!("not restored") };
@@ -120,11 +120,7 @@ impl Node {
     /// The replies of a slot, and those of the commands that it wakes.
     fn execute(&mut self, commands: &[&str], rules: SlotRules) -> Vec<String> {
         self.slot += 1;
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        self.bench
-            .host
-            .execute_under(SlotWork { fill: true, rulings, ..work(self.slot, commands) }, rules)
-            .unwrap();
+        self.bench.host.execute(SlotWork { fill: true, rules, ..work(self.slot, commands) }).unwrap();
         let [HostEvent::Executed { outcomes, late, .. }] = &self.bench.run()[..] else {
             panic!("not executed")
         };
@@ -140,21 +136,15 @@ impl Node {
         self.bench.host.take_end(Slot(self.slot)).unwrap()
     }
 
-    fn reverse(&mut self, first: &str) -> StateCopy {
+    fn reverse(&mut self, first: &str) -> Rehearsal {
         self.execute(&[], SlotRules { reverses: Some(first.into()), ..SlotRules::default() });
         self.state()
     }
 
-    fn state(&mut self) -> StateCopy {
+    fn state(&mut self) -> Rehearsal {
         self.bench.host.checkpoint(Slot(self.slot), Strategy::Rolling).unwrap();
         let (slot, chunks) = taken(&self.bench.run()[0]);
-        StateCopy {
-            slot,
-            chunks,
-            time: Timestamp(0),
-            seed: Digest::default(),
-            json_numbers: JsonNumbers::Exact,
-        }
+        Rehearsal { slot, chunks, time: Timestamp(0), seed: Digest::default() }
     }
 }
 
@@ -169,14 +159,14 @@ impl Driven for Node {
     }
 }
 
-fn state_of(shop: Shop, commands: &[&str]) -> StateCopy {
+fn state_of(shop: Shop, commands: &[&str]) -> Rehearsal {
     let mut node = Node::new(shop, 1);
     commands.iter().for_each(|command| drop(node.call(&[command])));
     node.state()
 }
 
-fn refusal(current: Shop, next: Shop, state: &StateCopy) -> String {
-    release::trial(&mut Node::new(current, 1), &mut Node::new(next, 1), state.clone()).unwrap_err()
+fn refusal(current: Shop, next: Shop, state: &Rehearsal) -> String {
+    state.clone().whole(&mut Node::new(current, 1), &mut Node::new(next, 1)).unwrap_err()
 }
 
 #[test]
@@ -248,14 +238,14 @@ fn slots_that_are_given_during_migrations_follow_them() {
     let (before, mut node) = (state_of(first(), &["set a 1"]), Node::new(second(), 1));
     node.bench.host.restore(before.slot, before.chunks.clone());
     node.bench.host.restore(before.slot, before.chunks);
-    node.bench.host.execute_under(SlotWork { fill: true, ..work(2, &["get a"]) }, latest()).unwrap();
+    node.bench.host.execute(SlotWork { fill: true, ..work(2, &["get a"]) }).unwrap();
     let answer = Some(CommandOutcome::Answer(b"100".to_vec()));
     let restored = HostEvent::Restored { slot: Slot(1), result: Ok(()) };
     assert_eq!(plain(node.bench.run()), [restored, executed(2, vec![answer], Vec::new())]);
 }
 
 /// The reports of the migrations that `shop` runs on `state`.
-fn reports(shop: Shop, state: &StateCopy) -> Vec<MigrationReport> {
+fn reports(shop: Shop, state: &Rehearsal) -> Vec<MigrationReport> {
     release::migrations(Node::restoring(shop, 1, state).unwrap().host())
 }
 
@@ -306,17 +296,15 @@ fn a_migration_with_two_results_is_named() {
 fn a_migration_gets_the_same_time_from_every_checkpoint_after_the_last_command() {
     let time = work(1, &[]).time.0;
     assert!(0 < time && time < work(2, &[]).time.0);
-    for (behaviour, time) in [(Behaviour::LATEST, time), (Behaviour::V0_3_0, 0)] {
-        let mut node = Node::new(first(), 1);
-        node.execute(&["set a 1"], SlotRules::of(behaviour));
-        let mut dormant = Node::restoring(stamping(0), 1, &node.state()).unwrap();
-        for node in [&mut node, &mut dormant] {
-            node.execute(&[], SlotRules::of(behaviour));
-            assert_eq!(
-                Node::restoring(stamping(0), 1, &node.state()).unwrap().call(&["get a"]),
-                [time.to_string()]
-            );
-        }
+    let mut node = Node::new(first(), 1);
+    node.call(&["set a 1"]);
+    let mut dormant = Node::restoring(stamping(0), 1, &node.state()).unwrap();
+    for node in [&mut node, &mut dormant] {
+        node.call(&[]);
+        assert_eq!(
+            Node::restoring(stamping(0), 1, &node.state()).unwrap().call(&["get a"]),
+            [time.to_string()]
+        );
     }
 }
 
@@ -406,11 +394,11 @@ fn a_host_that_gives_up_a_reversal_has_no_state_until_it_restores_one() {
     for batch in [0, 1] {
         let mut node = Node::restoring(failing(batch..batch + 1, true), 1, &state).unwrap();
         let rules = SlotRules { reverses: Some("same".into()), ..SlotRules::default() };
-        node.bench.host.execute_under(SlotWork { fill: true, ..work(2, &[]) }, rules).unwrap();
+        node.bench.host.execute(SlotWork { fill: true, rules, ..work(2, &[]) }).unwrap();
         node.bench.host.checkpoint(Slot(2), Strategy::Rolling).unwrap();
         let events = node.bench.run();
         assert!(matches!(events[..], [HostEvent::Executed { .. }, HostEvent::CheckpointFailed { .. }]));
-        assert!(release::reverse(&mut node, &state, "same").is_ok());
+        assert!(state.reverse(&mut node, "same").is_ok());
     }
     assert_eq!(
         refusal(failing(0..1, true), first(), &state),
@@ -422,7 +410,7 @@ fn a_host_that_gives_up_a_reversal_has_no_state_until_it_restores_one() {
 fn a_dormant_state_that_was_lost_in_a_reversal_is_migrated_again() {
     let state = state_of(first(), &["set a 1"]);
     let mut node = Node::restoring(failing(1..3, false), 1, &state).unwrap();
-    assert!(release::reverse(&mut node, &state, "same").is_err());
+    assert!(state.reverse(&mut node, "same").is_err());
     node.bench.host.restore(state.slot, state.chunks);
     node.bench.run();
     assert_eq!(node.call(&["get a"]), ["1"]);

@@ -7,7 +7,7 @@ fn slots_are_reported_in_order_and_empty_ones_too() {
     let mut bench = Bench::sequential();
     for slot in 1..=6 {
         let commands: &[&str] = if slot % 2 == 0 { &[] } else { &["move 0 1 5", "audit"] };
-        bench.host.execute_under(work(slot, commands), latest()).unwrap();
+        bench.host.execute(work(slot, commands)).unwrap();
     }
     let events = bench.run();
     assert_eq!(events.iter().map(slot_of).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6]);
@@ -17,7 +17,7 @@ fn slots_are_reported_in_order_and_empty_ones_too() {
 #[test]
 fn an_empty_slot_is_reported_without_a_poll() {
     let bench = Bench::sequential();
-    bench.host.execute_under(work(1, &[]), latest()).unwrap();
+    bench.host.execute(work(1, &[])).unwrap();
     assert_eq!(bench.events.try_iter().count(), 1);
 }
 
@@ -25,9 +25,9 @@ fn an_empty_slot_is_reported_without_a_poll() {
 fn gaps_and_repetitions_of_slots_are_refused() {
     let bench = Bench::sequential();
     let refused = Err(HostError::NotNext { slot: Slot(2), expected: Slot(1) });
-    assert_eq!(bench.host.execute_under(work(2, &[]), latest()), refused);
-    bench.host.execute_under(work(1, &[]), latest()).unwrap();
-    assert!(bench.host.execute_under(work(1, &[]), latest()).is_err());
+    assert_eq!(bench.host.execute(work(2, &[])), refused);
+    bench.host.execute(work(1, &[])).unwrap();
+    assert!(bench.host.execute(work(1, &[])).is_err());
     assert_eq!(
         bench.host.checkpoint(Slot(2), Strategy::Quiescent),
         Err(HostError::NotLast { slot: Slot(2), last: Slot(1) })
@@ -38,10 +38,7 @@ fn gaps_and_repetitions_of_slots_are_refused() {
 fn failures_of_the_application_become_outcomes_and_later_commands_continue() {
     let config = HostConfig { reply_bytes_max: 10, ..HostConfig::new(preset::sequential()) };
     let mut bench = Bench::new(config);
-    bench
-        .host
-        .execute_under(work(1, &["nonsense", "wait", "long 10", "long 11", "audit"]), latest())
-        .unwrap();
+    bench.host.execute(work(1, &["nonsense", "wait", "long 10", "long 11", "audit"])).unwrap();
     let too_long = CommandFault::ReplyTooLong { bytes: 11, bytes_max: 10 };
     let outcomes = vec![
         CommandOutcome::Fault(Fault::Panicked.into()),
@@ -60,7 +57,7 @@ fn replies_that_are_too_large_together_give_way_to_small_ones_and_the_commands_h
     let mut bench = Bench::new(config);
     assert_eq!(bench.replies(1, &["pay 1 5"]), ["waits"]);
     let commands = ["long 600", "move 0 1 5", "long 500", "long 400", "long 600", "long 10"];
-    bench.host.execute_under(work(2, &commands), latest()).unwrap();
+    bench.host.execute(work(2, &commands)).unwrap();
     let events = bench.run();
     let [HostEvent::Executed { outcomes, late, .. }] = &events[..] else { panic!("{events:?}") };
     let lengths = outcomes.iter().map(|outcome| match outcome {
@@ -72,7 +69,7 @@ fn replies_that_are_too_large_together_give_way_to_small_ones_and_the_commands_h
     assert_eq!(late[0].outcome, CommandOutcome::Answer(b"0 at 1002".to_vec()));
     assert_eq!(bench.replies(3, &["pay 1 5", "long 1000"])[1].len(), 1000, "each slot has room of its own");
     // A late reply counts in the slot in which its command was woken.
-    bench.host.execute_under(work(4, &["move 0 1 5", "long 999"]), latest()).unwrap();
+    bench.host.execute(work(4, &["move 0 1 5", "long 999"])).unwrap();
     let events = bench.run();
     let [HostEvent::Executed { outcomes, late, .. }] = &events[..] else { panic!("{events:?}") };
     assert_eq!(outcomes[1], Some(CommandOutcome::Fault(CommandFault::CrowdedOut)));
@@ -92,10 +89,10 @@ fn the_context_gives_time_caller_and_a_chance_of_its_own() {
 #[test]
 fn a_full_line_refuses_and_takes_again_later() {
     let mut bench = Bench::new(HostConfig { queue_slots_max: 2, ..HostConfig::new(preset::sequential()) });
-    bench.host.execute_under(work(1, &["audit"]), latest()).unwrap();
-    bench.host.execute_under(work(2, &["audit"]), latest()).unwrap();
+    bench.host.execute(work(1, &["audit"])).unwrap();
+    bench.host.execute(work(2, &["audit"])).unwrap();
     let refused = Err(HostError::QueueFull { queue_slots_max: 2 });
-    assert_eq!(bench.host.execute_under(work(3, &["audit"]), latest()), refused);
+    assert_eq!(bench.host.execute(work(3, &["audit"])), refused);
     assert_eq!(bench.run().len(), 2);
     assert_eq!(bench.replies(3, &["audit"]), ["0"]);
 }
@@ -105,7 +102,7 @@ fn more_commands_than_may_run_wait_in_line() {
     let config = HostConfig { commands_max: 4, ..HostConfig::new(preset::rounds(4, 2)) };
     let mut bench = Bench::new(config);
     for slot in 1..=10 {
-        bench.host.execute_under(work(slot, &["move 0 1 1"; 7]), latest()).unwrap();
+        bench.host.execute(work(slot, &["move 0 1 1"; 7])).unwrap();
     }
     bench.host.checkpoint(Slot(10), Strategy::Quiescent).unwrap();
     let events = bench.run();

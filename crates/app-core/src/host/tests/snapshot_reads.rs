@@ -49,7 +49,7 @@ fn written() -> (Bench, SlotEnd) {
 
 fn read(bench: &Bench, slot: u64, end: Option<SlotEnd>, command: &str) -> ReadOutcome {
     let SlotWork { slot, time, seed, commands, .. } = work(slot, &[command]);
-    let point = ReadPoint { slot, end, time, seed, behaviour: Behaviour::LATEST };
+    let point = ReadPoint { slot, end, time, seed };
     run_here(bench.host.readable().unwrap().begin(&point, commands, None).remove(0))
 }
 
@@ -74,7 +74,7 @@ fn a_read_that_needs_more_than_tables_is_left_to_the_log_without_an_effect() {
 fn a_read_fails_as_it_would_in_the_log() {
     for command in ["long", "panic"] {
         let (mut bench, first) = written();
-        bench.host.execute_under(SlotWork { fill: true, ..work(3, &[command]) }, latest()).unwrap();
+        bench.host.execute(SlotWork { fill: true, ..work(3, &[command]) }).unwrap();
         let Some(HostEvent::Executed { outcomes, .. }) = bench.run().pop() else { panic!("{command}") };
         assert_eq!(outcomes, [read(&bench, 1, Some(first), command).ok()]);
     }

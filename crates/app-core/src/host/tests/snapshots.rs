@@ -5,9 +5,9 @@ use super::*;
 #[test]
 fn a_snapshot_holds_all_earlier_slots_and_no_later_one() {
     let mut bench = Bench::new(HostConfig::new(preset::rounds(3, 1)));
-    bench.host.execute_under(work(1, &["move 0 1 5", "move 0 2 5"]), latest()).unwrap();
+    bench.host.execute(work(1, &["move 0 1 5", "move 0 2 5"])).unwrap();
     bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
-    bench.host.execute_under(SlotWork { fill: true, ..work(2, &["move 0 3 5"]) }, latest()).unwrap();
+    bench.host.execute(SlotWork { fill: true, ..work(2, &["move 0 3 5"]) }).unwrap();
     let events = bench.run();
     assert_eq!(slot_of(&events[0]), 1);
     assert_eq!(accounts(&events[1]), (1, [-10, 5, 5, 0]));
@@ -19,7 +19,7 @@ fn after_a_failed_restore_nothing_is_executed_until_one_succeeds() {
     let mut bench = Bench::sequential();
     bench.host.restore(Slot(9), vec![Chunk::new(vec![1, 2, 3])]);
     assert!(matches!(&bench.run()[..], [HostEvent::Restored { result: Err(_), .. }]));
-    assert_eq!(bench.host.execute_under(work(10, &[]), latest()), Err(HostError::NoState));
+    assert_eq!(bench.host.execute(work(10, &[])), Err(HostError::NoState));
     assert_eq!(bench.host.checkpoint(Slot(9), Strategy::Quiescent), Err(HostError::NoState));
     bench.host.restore(Slot(20), nothing());
     assert_eq!(bench.run(), [HostEvent::Restored { slot: Slot(20), result: Ok(()) }]);
@@ -29,10 +29,10 @@ fn after_a_failed_restore_nothing_is_executed_until_one_succeeds() {
 #[test]
 fn a_restore_drops_earlier_slots() {
     let mut bench = Bench::new(HostConfig::new(preset::rounds(2, 1)));
-    bench.host.execute_under(work(1, &["move 0 1 5"; 50]), latest()).unwrap();
+    bench.host.execute(work(1, &["move 0 1 5"; 50])).unwrap();
     bench.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
     bench.host.restore(Slot(5), nothing());
-    bench.host.execute_under(work(6, &["audit", "move 2 3 1"]), latest()).unwrap();
+    bench.host.execute(work(6, &["audit", "move 2 3 1"])).unwrap();
     bench.host.checkpoint(Slot(6), Strategy::Quiescent).unwrap();
     let events = bench.run();
     assert_eq!(events[0], HostEvent::Restored { slot: Slot(5), result: Ok(()) });
@@ -68,7 +68,7 @@ fn a_restore_may_overtake_a_state_that_is_being_taken() {
         let config = HostConfig::new(preset::sequential());
         let host = Arc::new(Host::new(Overtaken::default(), config, sink).unwrap());
         host.application().0.set(Arc::downgrade(&host)).unwrap();
-        host.execute_under(work(1, &[]), latest()).unwrap();
+        host.execute(work(1, &[])).unwrap();
         host.checkpoint(Slot(1), strategy).unwrap();
         Seeded::new(1).run(host.scheduler());
         let events: Vec<HostEvent> = events.try_iter().collect();

@@ -64,7 +64,7 @@ fn bench(is_atomic: bool, local: u8) -> Bench {
 }
 
 pub(super) fn under(mode: SlotMode) -> SlotRules {
-    let mut rules = latest();
+    let mut rules = SlotRules::default();
     rules.supervision.mode = mode;
     rules
 }
@@ -72,9 +72,9 @@ pub(super) fn under(mode: SlotMode) -> SlotRules {
 impl Bench {
     /// The first command expires after three slots.
     fn give(&self, slot: u64, mode: SlotMode, commands: &[&str]) {
-        let mut work = SlotWork { timers: mode != Idle, ..work(slot, commands) };
-        work.rulings.deadlines = Some([(0, work.time.plus_ms(3))].into());
-        self.host.execute_under(work, under(mode)).unwrap();
+        let mut work = SlotWork { timers: mode != Idle, rules: under(mode), ..work(slot, commands) };
+        work.rules.deadlines.insert(0, work.time.plus_ms(3));
+        self.host.execute(work).unwrap();
     }
 
     pub(super) fn end(&mut self, slot: u64, commands: &[&str]) -> SlotEnd {
@@ -189,8 +189,8 @@ fn a_waiting_command_reruns_only_after_a_checkpoint_where_the_log_can_stop_it() 
         assert_eq!(bench.end(2, &["say"]).hashes.len(), 1);
         bench.state(2);
         bench.give(3, Idle, &[]);
-        let rulings = Rulings { stops: vec![root.place], ..Rulings::default() };
-        bench.host.execute_under(SlotWork { rulings, ..work(4, &[]) }, under(Tentative)).unwrap();
+        let rules = SlotRules { stops: vec![root.place], ..under(Tentative) };
+        bench.host.execute(SlotWork { rules, ..work(4, &[]) }).unwrap();
         let late =
             LateOutcome { slot: Slot(1), position: 1, outcome: CommandOutcome::Fault(CommandFault::Endless) };
         assert_eq!(plain(bench.run()), [executed(3, vec![], vec![]), executed(4, vec![], vec![late])]);
@@ -206,7 +206,7 @@ fn a_waiting_command_of_a_paused_verb_does_not_run_when_it_is_woken() {
         let mut rules = under(Tentative);
         let scope = crate::call::Scope { verb: "take".into(), caller: None, command: None };
         rules.supervision.paused = vec![(scope, smr_wire::Timestamp(u64::MAX))];
-        bench.host.execute_under(work(2, &["add a 1"]), rules).unwrap();
+        bench.host.execute(SlotWork { rules, ..work(2, &["add a 1"]) }).unwrap();
         let [HostEvent::Executed { late, .. }] = &bench.run()[..] else { panic!() };
         assert_eq!(late[0].outcome, CommandOutcome::Fault(CommandFault::ReadsOnly));
     }

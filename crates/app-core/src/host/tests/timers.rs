@@ -1,9 +1,9 @@
-//! Timers under the rules of release 0.3.0, and across the upgrade to them.
+//! Timers with and without names, and their pages.
 
 use std::error::Error;
 
 use super::*;
-use crate::host::timers::{DUE_MAX, TIMER_COMMAND_BYTES_MAX, TIMERS_MAX};
+use crate::host::timers::{DUE_MAX, TIMER_COMMAND_BYTES_MAX};
 use crate::state::{SOUND_WITHIN_CUTS, Table, state_bytes};
 
 /// Executes operations with `;` between them. `ring WORD` appends to a log.
@@ -68,7 +68,6 @@ impl Application for Alarms {
 struct Clocked {
     bench: Bench,
     slot: u64,
-    rules: JsonNumbers,
 }
 
 impl Clocked {
@@ -79,15 +78,14 @@ impl Clocked {
     }
 
     fn of(bench: Bench) -> Clocked {
-        Clocked { bench, slot: 0, rules: JsonNumbers::Exact }
+        Clocked { bench, slot: 0 }
     }
 
     fn give(&mut self, commands: &[&str]) {
         self.slot += 1;
-        let rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
         let time = Timestamp(self.slot);
-        let work = SlotWork { time, timers: true, fill: true, rulings, ..work(self.slot, commands) };
-        self.bench.host.execute_under(work, SlotRules::new(self.rules)).unwrap();
+        let work = SlotWork { time, timers: true, fill: true, ..work(self.slot, commands) };
+        self.bench.host.execute(work).unwrap();
     }
 
     fn replies(&mut self) -> Vec<String> {
@@ -185,7 +183,7 @@ fn a_timer_that_an_atomic_command_has_cancelled_never_starts() {
         // The next slot is open before the command commits.
         let cancel = format!("{}cancel a{}", "turn;".repeat(turns), ";turn".repeat(20));
         let work = SlotWork { time: Timestamp(2), ..work(2, &[&cancel]) };
-        host.bench.host.execute_under(work, latest()).unwrap();
+        host.bench.host.execute(work).unwrap();
         host.slot = 2;
         host.give(&[]);
         host.give(&[]);
@@ -223,43 +221,23 @@ fn replicas_with_other_timings_and_restores_have_equal_timers() {
     }
 }
 
-#[test]
-fn an_upgrade_keeps_the_earlier_timers_and_lifts_their_limit() {
-    for mut host in both_kinds() {
-        host.rules = JsonNumbers::Rounded;
-        assert!(host.call("set a 1 a").contains("not upgraded"));
-        host.call("after 8 b;after 10 d");
-        let rest = vec![["after 9000 x"; 64].join(";"); TIMERS_MAX / 64];
-        host.give(&rest.iter().map(String::as_str).collect::<Vec<_>>());
-        assert!(host.replies().last().unwrap().starts_with("error: too many commands wait"));
-        let chunks = host.chunks();
-        assert_eq!(HostState::read(&chunks).unwrap().0.pages.page_bytes(), 0);
-        host.restore(3, chunks);
-        host.rules = JsonNumbers::Exact;
-        assert_eq!(host.call(&format!("after 5 a;set c 7 c;set e 8 e{}", ";after 9000 x".repeat(63))), "");
-        let chunks = host.chunks();
-        host.restore(4, chunks);
-        (0..8).for_each(|_| drop(host.call("turn")));
-        assert_eq!(host.call("log"), "abcde");
-    }
-}
-
 /// The application has its own snapshot.
 #[test]
 fn many_timers_count_as_state_and_a_checkpoint_writes_only_their_changed_pages() {
+    const MANY: usize = 1 << 14;
     let mut host = Clocked::of(Bench::sequential());
-    host.give(&vec!["after 9 move 0 1 1"; TIMERS_MAX + 1]);
+    host.give(&vec!["after 9 move 0 1 1"; MANY + 1]);
     assert!(host.replies().iter().all(|reply| reply == "ok"));
     let before = host.snapshot();
     let (bytes, before) = (before.state_bytes(), Section::flat(&before.sections().unwrap()));
-    assert!(bytes > 100 * TIMERS_MAX as u64 && bytes == state_bytes(&before), "{bytes}");
+    assert!(bytes > 100 * MANY as u64 && bytes == state_bytes(&before), "{bytes}");
     host.call("after 5 time");
     let after = host.chunks();
     let new = after.iter().filter(|chunk| !before.iter().any(|old| old.is(chunk))).count();
     assert!(after.len() > 400 && new <= 4, "{new} of {} chunks", after.len());
     host.restore(2, after);
-    (0..8 + TIMERS_MAX / DUE_MAX).for_each(|_| drop(host.call("time")));
-    assert_eq!((host.call("move 0 1 0"), host.bench.host.due()), ((TIMERS_MAX + 1).to_string(), None));
+    (0..8 + MANY / DUE_MAX).for_each(|_| drop(host.call("time")));
+    assert_eq!((host.call("move 0 1 0"), host.bench.host.due()), ((MANY + 1).to_string(), None));
     assert_eq!(host.snapshot().state_bytes(), 32);
 }
 

@@ -7,13 +7,13 @@ fn a_waiting_command_delays_no_other_and_answers_in_the_block_of_the_slot_that_w
     for scheduler in [preset::sequential(), preset::rounds(3, 2), preset::mat()] {
         let mut bench = Bench::new(HostConfig::new(scheduler));
         let filled = |slot, commands: &[&str]| SlotWork { fill: true, ..work(slot, commands) };
-        bench.host.execute_under(filled(1, &["audit", "pay 1 5", "audit"]), latest()).unwrap();
+        bench.host.execute(filled(1, &["audit", "pay 1 5", "audit"])).unwrap();
         let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
         let outcomes = vec![answer("0"), None, answer("0")];
         assert_eq!(plain(bench.run()), [executed(1, outcomes, vec![])], "{scheduler:?}");
-        bench.host.execute_under(filled(2, &["move 0 1 4"]), latest()).unwrap();
+        bench.host.execute(filled(2, &["move 0 1 4"])).unwrap();
         assert_eq!(bench.run().len(), 1);
-        bench.host.execute_under(filled(3, &["move 0 1 4"]), latest()).unwrap();
+        bench.host.execute(filled(3, &["move 0 1 4"])).unwrap();
         let late = LateOutcome {
             slot: Slot(1),
             position: 1,
@@ -27,7 +27,7 @@ fn a_waiting_command_delays_no_other_and_answers_in_the_block_of_the_slot_that_w
 #[test]
 fn a_command_that_has_written_may_not_wait_nor_may_a_spawned_one() {
     let mut bench = Bench::sequential();
-    bench.host.execute_under(work(1, &["spawn pay 2 1", "spawn move 0 2 1", "pay 2 1"]), latest()).unwrap();
+    bench.host.execute(work(1, &["spawn pay 2 1", "spawn move 0 2 1", "pay 2 1"])).unwrap();
     let events = bench.run();
     let HostEvent::Executed { outcomes, late, .. } = &events[0] else { panic!("{events:?}") };
     assert!(late.is_empty());
@@ -42,9 +42,9 @@ fn timed_commands_begin_in_the_first_slot_that_says_so_once_their_time_has_come(
     assert_eq!(bench.host.due(), None);
     assert_eq!(bench.replies(1, &["after 2 move 0 3 5", "after 3 move 0 3 1"]), ["ok", "ok"]);
     assert_eq!(bench.host.due(), Some(Timestamp(1003)));
-    bench.host.execute_under(timers(2), latest()).unwrap();
+    bench.host.execute(timers(2)).unwrap();
     assert_eq!(bench.replies(3, &["pay 3 0"]), ["0 at 1003"], "it is due, but slot 3 has no timers");
-    bench.host.execute_under(timers(4), latest()).unwrap();
+    bench.host.execute(timers(4)).unwrap();
     bench.run();
     assert_eq!(bench.replies(5, &["pay 3 0"]), ["6 at 1005"]);
     assert_eq!(bench.host.due(), None);
@@ -54,20 +54,17 @@ fn timed_commands_begin_in_the_first_slot_that_says_so_once_their_time_has_come(
 fn a_snapshot_contains_waiting_and_delayed_commands() {
     let mut first = Bench::new(HostConfig::new(preset::rounds(3, 2)));
     let slot = ["pay 1 5", "after 5 move 0 2 7", "pay 2 6", "audit"];
-    first.host.execute_under(work(1, &slot), latest()).unwrap();
+    first.host.execute(work(1, &slot)).unwrap();
     first.host.checkpoint(Slot(1), Strategy::Quiescent).unwrap();
     let (_, chunks) = taken(&first.run()[1]);
     let mut second = Bench::new(HostConfig::new(preset::rounds(3, 2)));
     second.host.restore(Slot(1), chunks);
     second.run();
     let rest = |bench: &mut Bench| {
-        bench.host.execute_under(work(2, &["move 0 1 6"]), latest()).unwrap();
-        bench.host.execute_under(SlotWork { timers: true, ..work(9, &[]) }, latest()).unwrap_err();
+        bench.host.execute(work(2, &["move 0 1 6"])).unwrap();
+        bench.host.execute(SlotWork { timers: true, ..work(9, &[]) }).unwrap_err();
         for slot in 3..9 {
-            bench
-                .host
-                .execute_under(SlotWork { timers: true, fill: true, ..work(slot, &["audit"]) }, latest())
-                .unwrap();
+            bench.host.execute(SlotWork { timers: true, fill: true, ..work(slot, &["audit"]) }).unwrap();
         }
         bench.host.checkpoint(Slot(8), Strategy::Quiescent).unwrap();
         bench.run()
@@ -82,21 +79,18 @@ fn a_snapshot_contains_waiting_and_delayed_commands() {
 #[test]
 fn a_restore_drops_waiting_commands() {
     let mut bench = Bench::new(HostConfig::new(preset::rounds(2, 1)));
-    bench
-        .host
-        .execute_under(SlotWork { fill: true, ..work(1, &["pay 1 5", "pay 2 5", "pay 3 5"]) }, latest())
-        .unwrap();
+    bench.host.execute(SlotWork { fill: true, ..work(1, &["pay 1 5", "pay 2 5", "pay 3 5"]) }).unwrap();
     bench.run();
     bench.host.restore(Slot(5), nothing());
     let move_all = ["move 0 1 9", "move 0 2 9", "move 0 3 9", "audit"];
-    bench.host.execute_under(SlotWork { fill: true, ..work(6, &move_all) }, latest()).unwrap();
+    bench.host.execute(SlotWork { fill: true, ..work(6, &move_all) }).unwrap();
     bench.host.checkpoint(Slot(6), Strategy::Quiescent).unwrap();
     let events = bench.run();
     assert!(matches!(&events[1], HostEvent::Executed { late, .. } if late.is_empty()), "{events:?}");
     assert_eq!(accounts(&events[2]), (6, [-27, 9, 9, 9]));
     let mut other = Bench::new(HostConfig::new(preset::rounds(2, 1)));
     other.host.restore(Slot(5), nothing());
-    other.host.execute_under(SlotWork { fill: true, ..work(6, &move_all) }, latest()).unwrap();
+    other.host.execute(SlotWork { fill: true, ..work(6, &move_all) }).unwrap();
     other.host.checkpoint(Slot(6), Strategy::Quiescent).unwrap();
     assert_eq!(other.run(), events, "dropped commands leave no trace in the lock grants");
 }
@@ -108,7 +102,7 @@ fn more_timers_than_begin_in_one_slot_begin_in_the_next() {
         bench.replies(slot, &vec!["after 1 move 0 1 1"; 100]);
     }
     for slot in 10..13 {
-        bench.host.execute_under(SlotWork { timers: true, ..work(slot - 3, &[]) }, latest()).unwrap();
+        bench.host.execute(SlotWork { timers: true, ..work(slot - 3, &[]) }).unwrap();
     }
     bench.run();
     assert_eq!(bench.replies(10, &["pay 1 0"]), ["600 at 1010"]);

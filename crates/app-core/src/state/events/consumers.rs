@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 use smr_wire::stream::{
     ASIDE_MAX, Answer, CONSUMERS_MAX, ConsumerStatus, ConsumerVerb, Cursor, LEASE_MS_MAX, Lease,
-    NAME_BYTES_MAX, REASON_BYTES_MAX, Record, SetAside, StreamError,
+    NAME_BYTES_MAX, REASON_BYTES_MAX, SetAside, StreamError,
 };
 use smr_wire::{Timestamp, encode};
 
@@ -49,7 +49,6 @@ impl Log<'_> {
                 self.tree.remove(&key(CONSUMER, name.as_bytes()));
                 return Ok(Answer::Done);
             }
-            _ => return Err(super::unknown_verb()),
         };
         self.store_consumer(name, consumer);
         Ok(Answer::Done)
@@ -100,17 +99,6 @@ impl Log<'_> {
         self.consumers().map(status).collect()
     }
 
-    /// Corrects the copies of an event that consumers have set aside.
-    pub(super) fn correct_aside(&mut self, number: u64, record: &Record) {
-        let keys =
-            self.consumers().map(|(name, _)| numbered_key(ASIDE, &String::from_utf8_lossy(name), number));
-        for key in Vec::from_iter(keys) {
-            if let Some(copy) = self.tree.get(&key).map(decode) {
-                self.tree.set(&key, &encode(&SetAside { record: record.clone(), ..copy }));
-            }
-        }
-    }
-
     pub(super) fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
         self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
     }
@@ -135,7 +123,7 @@ impl Log<'_> {
         if cursor.number <= consumer.acknowledged {
             return Ok(consumer);
         }
-        // Replicas may have different digests until a correction, so only the slot shows a lost history.
+        // Only the slot shows a lost history: a stored event may have another digest than its reader saw.
         match self.position(cursor.number) {
             Ok(found) if found.slot == cursor.slot => {}
             Ok(_) | Err(StreamError::Diverged) => return Err(StreamError::LeaseLost),

@@ -1,4 +1,4 @@
-//! Attempts at events, skips and redeliveries, from release 0.4.0 on. It is pure.
+//! Attempts at events, skips and redeliveries. It is pure.
 //!
 //! A worker announces the first attempt of each lease, and each repeat. The others cost no command.
 //!
@@ -53,7 +53,6 @@ impl Log<'_> {
             Verb::Redeliver { from, through } => self.redeliver(name, from..=through)?,
             Verb::Retry => self.retry(name)?,
             Verb::Status => {}
-            _ => return Err(super::unknown_verb()),
         }
         Ok(Answer::Status(self.delivery_status(name, self.consumer(name)?)))
     }
@@ -198,7 +197,6 @@ impl Log<'_> {
                 let retry_at = (pause_ms > 0).then(|| now.plus_ms(pause_ms.min(PAUSE_MS_MAX)));
                 delivery = Delivery { failures, retry_at, ..Delivery::default() };
             }
-            _ => return Err(super::unknown_verb()),
         }
         self.store_delivery(name, number, &delivery);
         Ok(delivery.failures)
@@ -304,7 +302,7 @@ impl Log<'_> {
         self.tree.get(&numbered_key(ASIDE, name, number)).map(decode)
     }
 
-    /// A lease from before release 0.4.0 has no entry.
+    /// A stored lease may have no entry.
     fn holder(&self, name: &str, consumer: Consumer) -> Holder {
         let unknown = Holder { first_epoch: consumer.epoch, renews_by: Timestamp(0) };
         self.tree.get(&key(HOLDER, name.as_bytes())).map_or(unknown, decode)

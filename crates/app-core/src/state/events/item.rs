@@ -7,12 +7,13 @@ use super::log::{ASIDE, CONSUMER, PREFIX, number_in};
 use super::progress::Consumer;
 
 /// An event, the position of a consumer, or an event that a consumer has set aside.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct StreamItem {
     /// Of the event. For a position, that of the last acknowledged one.
     pub number: u64,
+    /// `None` for a position.
     pub record: Option<Record>,
+    /// `None` for an event in the stream itself.
     pub consumer: Option<String>,
     /// Why the event was set aside.
     pub reason: Option<String>,

@@ -34,8 +34,7 @@ const HEAD: [u8; 2] = [PREFIX, b'h'];
 /// What an event takes besides its value.
 const EVENT_BYTES: u64 = 96;
 
-/// A stream trims an eighth of its bytes at once, but at most this. Replicas whose events have different
-/// lengths until a correction then rarely trim differently.
+/// A stream trims an eighth of its bytes at once, but at most this.
 const TRIM_BYTES_MAX: u64 = 256 << 10;
 
 pub(crate) struct Log<'a> {
@@ -145,30 +144,9 @@ impl<'a> Log<'a> {
             Start::Oldest => self.head.trimmed,
             Start::Newest => self.head.last,
             Start::After(cursor) => self.check(cursor)?,
-            _ => return Err(super::unknown_verb()),
         };
         let records = within(room, self.events_after(after.number).map(|(_, record)| record));
         Ok(Page { after, records, last: self.head.last.number })
-    }
-
-    /// Gives the event that this replica has appended as `own` the `agreed` record, or makes it a gap. All
-    /// later digests follow from that.
-    pub(crate) fn correct(&mut self, key: &[u8], own: &[u8], agreed: Option<&[u8]>) {
-        let Some(number) = number_in(key) else { return };
-        let agreed = agreed.and_then(|bytes| borsh::from_slice(bytes).ok());
-        let corrected = agreed.unwrap_or_else(|| Record { value: None, ..decode(own) });
-        self.correct_aside(number, &corrected);
-        let kept = self.head.trimmed.number.max(number - 1);
-        let mut records = Vec::from_iter(self.events_after(kept).map(|(_, record)| record));
-        self.head.bytes -= records.iter().map(size).sum::<u64>();
-        match records.first_mut().filter(|_| number > kept) {
-            Some(first) => *first = corrected,
-            // The chain cannot be computed again, so it begins again.
-            None => self.head.trimmed.digest = Digest::default(),
-        }
-        self.head.last = self.position(kept).unwrap_or(self.head.last);
-        records.iter().for_each(|record| self.add(record));
-        self.store_head();
     }
 
     fn check(&self, cursor: Cursor) -> Result<Cursor, StreamError> {
@@ -238,7 +216,6 @@ fn event(number: u64, stored: &[u8]) -> (Cursor, Record) {
 }
 
 /// Whether an entry with this key may be an event.
-#[doc(hidden)]
 #[must_use]
 pub fn is_event_key(key: &[u8]) -> bool {
     number_in(key).is_some()
@@ -265,7 +242,6 @@ pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
 }
 
 /// An entry of a stream as a name and a text, without its slots and digests. `None` for other entries.
-#[doc(hidden)]
 #[must_use]
 pub fn stream_entry(key: &[u8], value: &[u8]) -> Option<(String, Vec<u8>)> {
     let text = |record: Record| record.value.unwrap_or_else(|| b"(gap)".to_vec());

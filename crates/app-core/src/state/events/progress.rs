@@ -6,7 +6,7 @@ use smr_wire::delivery::Failures;
 
 #[derive(Clone, Copy, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub(super) struct Consumer {
-    /// A number alone, because a correction changes digests.
+    /// The number of its last acknowledged event.
     pub(super) acknowledged: u64,
     pub(super) epoch: u64,
     pub(super) worker: Option<u64>,

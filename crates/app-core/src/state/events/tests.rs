@@ -1,7 +1,7 @@
 mod deliveries;
 
+use smr_wire::Slot;
 use smr_wire::stream::{ConsumerVerb, Cursor, Lease, Page, Record, Start};
-use smr_wire::{Slot, encode};
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn cursor(bytes: impl IntoIterator<Item = u8>) -> Cursor {
 }
 
 fn consume(stream: &Shared, name: &str, now: u64, verb: ConsumerVerb) -> Result<Answer, StreamError> {
-    stream.serve(Verb::Consumer(name.to_owned(), verb), Behaviour::LATEST, Timestamp(now), 1 << 20)
+    stream.serve(Verb::Consumer(name.to_owned(), verb), Timestamp(now), 1 << 20)
 }
 
 fn claim(worker: u64) -> ConsumerVerb {
@@ -122,36 +122,6 @@ fn an_event_that_is_set_aside_outlasts_the_trimming_until_it_is_cleared() {
     consume(&stream, "c", 0, ConsumerVerb::Clear { through: 2 }).unwrap();
     assert_eq!(aside(0), [record(3)]);
     assert_eq!(stream.with(|log| log.statuses("s")).iter().map(|it| it.aside).collect::<Vec<_>>(), [1, 2]);
-}
-
-/// Its second event has this byte, and is set aside.
-fn differing(second: u8, later: impl IntoIterator<Item = u8>) -> Arc<Shared> {
-    let stream = stream(StreamOptions::new());
-    append(&stream, [1]);
-    let differing = Record { value: Some(vec![second; 104]), ..record(2) };
-    stream.with(|log| log.append(log.room_for(0).unwrap(), [differing].into_iter()));
-    consume(&stream, "c", 0, claim(1)).unwrap();
-    consume(&stream, "c", 0, acknowledge(1, 1, 2, Some("no"))).unwrap();
-    append(&stream, later);
-    stream
-}
-
-fn correct(stream: &Shared, agreed: Option<Record>) -> Vec<(Vec<u8>, Vec<u8>)> {
-    stream.with(|log| {
-        log.correct(&event_key(2), &encode(&record(2)), agreed.map(|it| encode(&it)).as_deref());
-        Vec::from_iter(log.entries(&[], 0).map(|(key, value)| (key.to_vec(), value.to_vec())))
-    })
-}
-
-#[test]
-fn a_correction_gives_all_replicas_the_same_entries_also_after_trimming() {
-    for (last, agreed) in [(3, Some(record(2))), (3, None), (30, Some(record(2))), (30, None)] {
-        let [one, other] = [2, 8].map(|second| correct(&differing(second, 3..=last), agreed.clone()));
-        assert_eq!(one, other);
-    }
-    let other = differing(9, [3]);
-    correct(&other, None);
-    assert_eq!(read(&other, Start::Oldest).unwrap().records[1], Record { value: None, ..record(2) });
 }
 
 /// Three events of the time 7. The consumer has set the first aside, and has not seen the others.

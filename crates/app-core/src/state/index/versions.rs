@@ -1,4 +1,4 @@
-//! Keeps indexes current where rows change outside of commands: in releases and corrections.
+//! Keeps indexes current where rows change outside of commands: in releases.
 //!
 //! Migrations remove the indexes of each table that they change. Afterwards a state gets the indexes that its
 //! program declares, and loses all others. So no program carries an index that it does not maintain.
@@ -79,7 +79,6 @@ impl Detached {
 
 /// An index that a release adds or changes.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct IndexReport {
     /// Its table.
     pub collection: String,
@@ -108,15 +107,6 @@ impl State {
     /// The locks of all indexes of a table.
     pub(crate) fn index_spans(&self, table: &str) -> impl Iterator<Item = Span> {
         self.indexes_of(table).map(|index| Interval::default().span(index.entries.name.as_bytes()))
-    }
-
-    /// Derives the indexes of a table again, with pages that do not depend on earlier rows. The caller holds
-    /// [`State::index_spans`] and the lock of commits.
-    pub(crate) fn rebuild_indexes(&self, table: &str) {
-        for index in self.indexes_of(table) {
-            let entries = Build::default().pass(index, &self.tables[table].unordered());
-            index.entries.at(0).tree.unordered(|tree| tree.assign(entries));
-        }
     }
 
     /// For a rehearsal, after a restore of `chunks`: reports the new indexes, and compares the others with

@@ -7,7 +7,6 @@ use super::{Fields, IndexDefinition, IndexError, Reason};
 use crate::state::key_range::{Interval, beginning_with};
 
 /// A field of an index.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JsonField {
     /// As in RFC 6901.
@@ -17,7 +16,6 @@ pub struct JsonField {
 }
 
 /// The rows that meet all of these conditions. Values are JSON text.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct JsonRange {
     /// The values of the first fields.

@@ -7,10 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::state::key::{escaped, pair};
 
 /// How an index compares the text in a field.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TextOrder {
     /// By its UTF-8 bytes.
     Bytes,

@@ -8,10 +8,9 @@ use std::time::Duration;
 use smr_uds::{Seeded, Workers, preset};
 
 use super::*;
-use crate::host::tests::latest;
 use crate::{
-    AnyHost, Application, Behaviour, CheckpointFailure, CommandOutcome, Host, HostCommand, HostConfig,
-    HostEvent, Rulings, SlotRules, SlotWork, Strategy,
+    AnyHost, Application, CheckpointFailure, CommandOutcome, Host, HostCommand, HostConfig, HostEvent,
+    SlotRules, SlotWork, Strategy,
 };
 
 /// An application whose commands use every operation of the containers.
@@ -136,7 +135,7 @@ fn work(slot: u64, commands: Vec<String>) -> SlotWork {
         commands: commands.collect(),
         timers: false,
         fill: true,
-        rulings: Rulings::default(),
+        rules: SlotRules::default(),
     }
 }
 
@@ -190,7 +189,7 @@ fn run(
     let mut seen = 0;
     while seen < events || chunking.is_some() {
         if given <= SLOTS {
-            bench.host.execute_under(work(given, commands(given)), latest()).unwrap();
+            bench.host.execute(work(given, commands(given))).unwrap();
             if given.is_multiple_of(EVERY) {
                 bench.host.checkpoint(Slot(given), strategy).unwrap();
             }
@@ -274,7 +273,7 @@ fn the_next_cut_waits_until_the_previous_one_is_dropped() {
     let bench = Bench::new(preset::sequential());
     let mut executor = Seeded::new(1);
     let mut go = |slot| {
-        bench.host.execute_under(work(slot, vec!["put 1 1".to_owned()]), latest()).unwrap();
+        bench.host.execute(work(slot, vec!["put 1 1".to_owned()])).unwrap();
         bench.host.checkpoint(Slot(slot), Strategy::Rolling).unwrap();
         executor.run(bench.host.scheduler());
         bench.events.try_iter().collect::<Vec<_>>()
@@ -299,7 +298,7 @@ fn memory_that_fails_ends_the_execution_instead_of_being_signed() {
     let bench = Bench::new(preset::sequential());
     let mut executor = Seeded::new(1);
     let mut go = |slot, text: &str| {
-        bench.host.execute_under(work(slot, vec![text.to_owned()]), latest()).unwrap();
+        bench.host.execute(work(slot, vec![text.to_owned()])).unwrap();
         bench.host.checkpoint(Slot(slot), Strategy::Quiescent).unwrap();
         executor.run(bench.host.scheduler());
         bench.events.try_iter().last().unwrap()
@@ -319,7 +318,7 @@ fn views_contain_a_moving_entry_exactly_once(seed: u64) {
     let bench = Bench::new(preset::rounds(4, 2));
     let mut chance = chance(seed);
     let mut at = 0;
-    bench.host.execute_under(work(1, vec!["put 0 7".to_owned()]), latest()).unwrap();
+    bench.host.execute(work(1, vec!["put 0 7".to_owned()])).unwrap();
     for slot in 2..20 {
         let mut commands = Vec::new();
         for _ in 0..8 {
@@ -329,7 +328,7 @@ fn views_contain_a_moving_entry_exactly_once(seed: u64) {
             }
             at = next;
         }
-        bench.host.execute_under(work(slot, commands), latest()).unwrap();
+        bench.host.execute(work(slot, commands)).unwrap();
     }
     Seeded::new(seed).run(bench.host.scheduler());
     for event in bench.events.try_iter() {
@@ -350,7 +349,7 @@ fn a_look_at_all_entries_misses_none_and_sees_none_twice() {
 fn a_key_or_value_that_is_too_long_ends_its_command_and_nothing_else() {
     let bench = Bench::new(preset::sequential());
     let commands = ["long x", "fat x", "fat panics", "put 1 1", "note x y"].map(str::to_owned).to_vec();
-    bench.host.execute_under(work(1, commands), latest()).unwrap();
+    bench.host.execute(work(1, commands)).unwrap();
     Seeded::new(1).run(bench.host.scheduler());
     let HostEvent::Executed { outcomes, .. } = bench.next() else { panic!("not executed") };
     let fault = || Some(CommandOutcome::Fault(smr_uds::Fault::Panicked.into()));
@@ -380,17 +379,14 @@ impl Application for Rates {
 }
 
 #[test]
-fn a_value_without_an_encoding_is_a_fault_and_was_dropped_before_0_4_0() {
+fn a_value_without_an_encoding_is_a_fault() {
     let fault = CommandOutcome::Fault(smr_uds::Fault::Panicked.into());
-    let earlier = SlotRules::of(Behaviour::V0_3_0);
-    for (rules, expected) in [(latest(), fault), (earlier, CommandOutcome::Answer(Vec::new()))] {
-        let (mut state, (sender, events)) = (State::new(), channel());
-        let rates = state.table("rates");
-        let sink = Arc::new(move |event| sender.send(event).unwrap());
-        let host = Host::new(Rates(state, rates), HostConfig::new(preset::sequential()), sink).unwrap();
-        host.execute_under(work(1, ["insert", "entry", "all"].map(str::to_owned).to_vec()), rules).unwrap();
-        Seeded::new(1).run(host.scheduler());
-        let Ok(HostEvent::Executed { outcomes, .. }) = events.try_recv() else { panic!("not executed") };
-        assert_eq!(outcomes, vec![Some(expected); 3]);
-    }
+    let (mut state, (sender, events)) = (State::new(), channel());
+    let rates = state.table("rates");
+    let sink = Arc::new(move |event| sender.send(event).unwrap());
+    let host = Host::new(Rates(state, rates), HostConfig::new(preset::sequential()), sink).unwrap();
+    host.execute(work(1, ["insert", "entry", "all"].map(str::to_owned).to_vec())).unwrap();
+    Seeded::new(1).run(host.scheduler());
+    let Ok(HostEvent::Executed { outcomes, .. }) = events.try_recv() else { panic!("not executed") };
+    assert_eq!(outcomes, vec![Some(fault); 3]);
 }

@@ -1,4 +1,4 @@
-//! The timers that could not run, from release 0.4.0 on. Each cause has a queue, which is sorted by time. So
+//! The timers that could not run. Each cause has a queue, which is sorted by time. So
 //! a full stream delays no timer but its own.
 //!
 //! ```text

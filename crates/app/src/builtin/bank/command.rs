@@ -132,8 +132,6 @@ pub(super) enum BadCommand {
     Takers,
     #[error("no account holds more than {}", u64::MAX)]
     TooMuch,
-    #[error("the bank has as many accounts as it can have")]
-    Full,
 }
 
 impl BadCommand {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::builtin::tests::{after, beside, replies, reply_under};
+use crate::builtin::tests::{after, beside, replies};
 use crate::state::Section;
 
 #[test]
@@ -98,20 +98,4 @@ fn only_commands_that_may_open_an_account_need_space() {
     let commands = ["open a", "after 1 open a", "deposit a 1", "transfer a b 1", "pay a b 1"];
     let frees = commands.map(|command| Bank::default().frees_space(command.as_bytes()));
     assert_eq!(frees, [false, false, true, true, true]);
-}
-
-#[test]
-fn the_accounts_have_no_limit_of_their_own_from_release_0_4_0_on() {
-    let full = || {
-        let bank = std::sync::Arc::new(Bank::default());
-        let (scheduler, shared) =
-            (smr_uds::Scheduler::new(smr_uds::preset::sequential()).unwrap(), bank.clone());
-        scheduler.admit(async move { shared.opened.add(ACCOUNTS_MAX).await }, |_| {}).unwrap();
-        smr_uds::Seeded::new(1).run(&scheduler);
-        let copy = Bank::default();
-        copy.state.restore(&Section::flat(&bank.cut().sections().unwrap())).unwrap();
-        copy
-    };
-    assert!(reply_under(Behaviour::V0_3_0, full(), "open ann").starts_with("error: the bank has as many"));
-    assert_eq!(reply_under(Behaviour::V0_4_0, full(), "open ann"), "ok");
 }

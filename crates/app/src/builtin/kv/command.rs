@@ -106,8 +106,6 @@ pub(super) enum BadCommand {
     TooLong { what: &'static str, bytes: usize, bytes_max: usize },
     #[error("COUNT is a number from 0 to {lines_max}")]
     Count { lines_max: usize },
-    #[error("the store holds {bytes_max} bytes at most; delete something first")]
-    StoreFull { bytes_max: usize },
 }
 
 impl BadCommand {

@@ -5,13 +5,7 @@ use crate::state::Section;
 
 /// The replies of a store with small limits to `commands`, executed one after the other.
 fn replies(commands: &[&str]) -> Vec<String> {
-    let limits = Limits {
-        key_bytes_max: 8,
-        value_bytes_max: 16,
-        store_bytes_max: 64,
-        scan_lines_max: 100,
-        scan_bytes_max: 24,
-    };
+    let limits = Limits { key_bytes_max: 8, value_bytes_max: 16, scan_lines_max: 100, scan_bytes_max: 24 };
     crate::builtin::tests::replies(Kv::new(limits), commands)
 }
 
@@ -73,7 +67,7 @@ fn a_scan_gives_lines_in_order_up_to_its_limits() {
 }
 
 #[test]
-fn a_scan_over_bytes_that_are_long_as_text_is_as_long_as_in_the_first_release() {
+fn a_scan_over_bytes_that_are_long_as_text_may_exceed_its_limit_by_a_line() {
     let put = format!("put a {}", "\u{1}".repeat(15));
     let all = replies(&[&put, "put b short", "scan \"\" 9"]);
     assert_eq!(all[2], format!("a \"{}\"\n", "\\x01".repeat(15)));
@@ -135,45 +129,17 @@ fn errors_name_the_right_form() {
 }
 
 #[test]
-fn a_full_store_refuses_growth_and_takes_it_again_after_a_delete() {
-    let commands = [
-        "put a 123456789012345",
-        "put b 123456789012345",
-        "put c 123456789012345",
-        "put d 123456789012345",
-        "put e x",
-        "put a x",
-        "put e x",
-    ];
-    let full = "error: the store holds 64 bytes at most; delete something first";
-    assert_eq!(replies(&commands), ["ok", "ok", "ok", "ok", full, "ok", "ok"]);
-}
-
-#[test]
-fn a_store_with_more_than_its_limits_allow_is_not_restored() {
+fn a_restored_store_has_the_chunks_of_the_one_that_wrote_the_snapshot() {
     let limits = Limits::default();
-    let (full, _) = crate::builtin::tests::after(Kv::new(limits), &["put a 12345", "put b 1"]);
-    let chunks = Section::flat(&full.cut().sections().unwrap());
-    let restore = |limits| Kv::new(limits).restore_chunks(&chunks);
-    assert_eq!(restore(limits), Ok(()));
-    assert!(restore(Limits { store_bytes_max: 7, ..limits }).is_err());
-}
-
-#[test]
-fn a_restored_store_has_as_much_room_as_the_one_that_wrote_the_snapshot() {
-    let limits = Limits { store_bytes_max: 3 * 4096, ..Limits::default() };
     let full = Kv::new(limits);
     let puts: Vec<String> =
         (0..400).map(|number| format!("put k{number} 0123456789012345678901234567890")).collect();
     let puts: Vec<&str> = puts.iter().map(String::as_str).collect();
-    let (full, replies) = crate::builtin::tests::after(full, &puts);
-    assert!(replies.iter().any(|reply| reply.starts_with("error: the store holds")), "{replies:?}");
+    let (full, _) = crate::builtin::tests::after(full, &puts);
     let copy = Kv::new(limits);
     let chunks = Section::flat(&full.cut().sections().unwrap());
     copy.restore_chunks(&chunks).unwrap();
     assert_eq!(Section::flat(&copy.cut().sections().unwrap()), chunks);
-    let free = |kv: &Kv| kv.free.at_rest(|free| *free).unwrap();
-    assert_eq!(free(&copy), free(&full));
 }
 
 #[test]
@@ -185,14 +151,4 @@ fn commands_that_change_the_store_do_not_only_read() {
     for command in ["put k v", "put k", "delete k", "cas k v w", " put k v", "\"put\" k v"] {
         assert!(!store.only_reads(command.as_bytes()), "{command}");
     }
-}
-
-#[test]
-fn the_built_in_store_grows_beyond_its_own_limit_from_release_0_4_0_on() {
-    use crate::builtin::tests::{after, reply_under};
-    let store = || Kv::new(Limits { store_bytes_max: 4, ..Limits::default() }).limited_by_service();
-    assert!(reply_under(Behaviour::V0_3_0, store(), "put a 12345").starts_with("error: the store holds 4"));
-    assert_eq!(reply_under(Behaviour::V0_4_0, store(), "put a 12345"), "ok");
-    let (large, _) = after(store(), &["put a 12345"]);
-    assert_eq!(store().restore_chunks(&Section::flat(&large.cut().sections().unwrap())), Ok(()));
 }

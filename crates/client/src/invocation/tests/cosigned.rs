@@ -43,26 +43,26 @@ fn read(request: &Request, number: u64, signers: u8) -> ContactFrame {
     ContactFrame::Cosigned(CosignedReply { about: at(number), outcome: answer("a"), proof })
 }
 
-fn calling(command: &str, accepts: Accepts) -> Input {
-    Input::Call { ticket: Ticket(1), header: None, command: command.into(), limit_ms: 2000, accepts }
+fn calling(command: &str, accepts: Accepts) -> Event {
+    Event::CallWithin { ticket: Ticket(1), header: None, command: command.into(), limit_ms: 2000, accepts }
 }
 
 impl Bench {
     /// A client whose only contact has shown the reply keys of epoch 1.
     fn cosigning() -> Bench {
         let mut bench = Bench::timed(Config::default(), 1);
-        bench.advance([Event::KnowsChannel { contact: A, channel: None }.into(), Input::Cosigns(A)]);
+        bench.step([Event::KnowsChannel { contact: A, channel: None }, Event::Cosigns(A)]);
         bench.hear(ContactFrame::ReplyKeys(certificate(Epoch(1))));
         bench
     }
 
     fn hear(&mut self, frame: ContactFrame) {
-        self.advance([Input::Frame { contact: A, frame }]);
+        self.step([Event::Frame { contact: A, frame }]);
     }
 
     /// The requests for commands of one moment.
     fn send(&mut self, commands: &[&str]) -> Vec<Request> {
-        self.advance(commands.iter().map(|command| calling(command, Accepts::ReplyKeys)));
+        self.step(commands.iter().map(|command| calling(command, Accepts::ReplyKeys)));
         self.requests().into_iter().map(|(_, request)| request).collect()
     }
 
@@ -152,7 +152,7 @@ fn a_late_read_for_an_earlier_call_with_the_same_number_is_no_lie() {
 #[test]
 fn a_call_that_needs_the_service_key_has_its_own_request_and_takes_no_other_proof() {
     let (mut bench, needs) = (Bench::cosigning(), [Accepts::ServiceKey, Accepts::ReplyKeys]);
-    bench.advance(needs.map(|accepts| calling("put", accepts)));
+    bench.step(needs.map(|accepts| calling("put", accepts)));
     assert_eq!(bench.accepted(), needs);
     let (_, request) = bench.requests().remove(0);
     bench.hear(written(&request, 1, 2));
@@ -218,7 +218,7 @@ fn a_channel_of_an_earlier_protocol_brings_no_reply_keys_and_nothing_under_them(
 #[test]
 fn a_command_that_is_asked_for_again_may_need_the_service_key() {
     let (mut bench, accepts) = (Bench::cosigning(), Accepts::ServiceKey);
-    bench.advance([Input::Again {
+    bench.step([Event::AgainWithin {
         ticket: Ticket(1),
         unknown: unknown(SESSION, 5),
         limit_ms: 2000,

@@ -98,7 +98,13 @@ fn a_contact_that_learnt_to_read_deadlines_is_noticed_with_the_next_session() {
 fn a_call_with_a_short_limit_ends_in_time_behind_calls_with_longer_ones() {
     let mut bench = Bench::open(Config { window: 1, ..Config::default() }, 1);
     bench.step([call(1), call(2)]);
-    bench.step([Event::CallWithin { ticket: Ticket(3), command: Vec::new(), limit_ms: 100 }]);
+    bench.step([Event::CallWithin {
+        ticket: Ticket(3),
+        header: None,
+        command: Vec::new(),
+        limit_ms: 100,
+        accepts: smr_wire::frames::Accepts::ReplyKeys,
+    }]);
     bench.pass(101);
     assert!(matches!(bench.done()[..], [(3, Err(Failure::Unreachable { .. }))]), "{:?}", bench.done());
 }

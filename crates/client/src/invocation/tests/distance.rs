@@ -101,7 +101,7 @@ impl Scene {
             }
             _ => FromContact::Reply(Reply { about, outcome, proof: ReplyProof::Channel { slot: Slot(1) } }),
         };
-        self.after(self.distances[index].1, Event::Frame { contact, frame });
+        self.after(self.distances[index].1, Event::Frame { contact, frame: frame.into() });
     }
 
     fn after(&mut self, ms: u64, event: Event) {

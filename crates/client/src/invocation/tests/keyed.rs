@@ -1,16 +1,16 @@
+use smr_wire::frames::Accepts;
 use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, KEYS_FULL, freed};
 
 use super::*;
-use crate::outcome::NO_KEYS;
 
-const LATER: SessionId = SessionId::opened(Slot(1), SessionId::INDEX_MIN_0_3);
+const LATER: SessionId = SessionId::opened(Slot(1), SessionId::INDEX_MIN);
 
 fn later(number: u64) -> CommandId {
     CommandId { session: LATER, number: RequestNumber(number) }
 }
 
 impl Bench {
-    /// A client whose service keeps keys, and whose contact claims to read no deadlines.
+    /// A client whose contact claims to read no deadlines.
     fn keyed() -> Bench {
         let mut bench = Bench::new(Config::default(), 1);
         bench.step([Event::Start]);
@@ -25,9 +25,18 @@ impl Bench {
     }
 
     fn call_once(&mut self) {
-        let header = KeyHeader::new(IdempotencyKey::of(b"a"), 0);
-        self.client.call_once(Timestamp(self.clock), Ticket(1), &header, b"pay", 10_000);
-        self.step([]);
+        self.call_with(Ticket(1), KeyHeader::new(IdempotencyKey::of(b"a"), 0));
+    }
+
+    fn call_with(&mut self, ticket: Ticket, header: KeyHeader) {
+        let (header, command) = (Some(Box::new(header)), b"pay".to_vec());
+        self.step([Event::CallWithin {
+            ticket,
+            header,
+            command,
+            limit_ms: 10_000,
+            accepts: Accepts::ReplyKeys,
+        }]);
     }
 
     /// The number and header of the one command that was sent last.
@@ -49,21 +58,16 @@ impl Bench {
 }
 
 #[test]
-fn a_service_before_0_3_0_gets_no_key_until_a_new_session_shows_its_upgrade() {
+fn a_session_with_a_low_index_gets_keys_too() {
     let mut bench = Bench::timed(Config::default(), 1);
     bench.call_once();
-    assert_eq!((bench.failure(), bench.requests().len()), (Failure::Forbidden { why: NO_KEYS }, 0));
-    bench.clock += 61_000;
-    bench.call_once();
-    bench.open_later();
     assert_eq!(bench.sent().1.deadline_ms, 9000);
 }
 
 #[test]
 fn acknowledgements_expire_at_once_and_leave_their_session_open() {
     let (mut bench, header) = (Bench::keyed(), KeyHeader::acknowledging());
-    bench.client.call_once(Timestamp(bench.clock), Ticket(7), &header, b"pay", 10_000);
-    bench.step([]);
+    bench.call_with(Ticket(7), header);
     assert_eq!(bench.sent(), (1, header));
     bench.certify(A, 2, &[(later(1), Outcome::Fault(smr_wire::client::EXPIRED.into()))]);
     assert_eq!(bench.failure(), Failure::Expired);
@@ -107,11 +111,11 @@ fn a_command_keeps_its_key_when_it_is_asked_for_again_also_by_another_run_of_the
 }
 
 #[test]
-fn a_key_needs_both_a_header_and_a_session_of_0_3_0_to_count_when_a_command_is_asked_for_again() {
+fn a_command_that_is_asked_for_again_has_a_key_if_it_has_a_header() {
     const EARLIER: SessionId = SessionId::opened(Slot(1), 0);
     let (plain, with_header) = (b"pay".to_vec(), KeyHeader::new(IdempotencyKey::of(b"a"), 0).before(b"pay"));
     for (session, command, has_key) in
-        [(LATER, &with_header, true), (LATER, &plain, false), (EARLIER, &with_header, false)]
+        [(LATER, &with_header, true), (LATER, &plain, false), (EARLIER, &with_header, true)]
     {
         let mut bench = Bench::timed(Config::default(), 1);
         let unknown = Unknown { command: command.clone(), ..unknown(session, 1) };

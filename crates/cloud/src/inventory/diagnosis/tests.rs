@@ -6,7 +6,7 @@ use smr_node::trusted::{BackingName, CoreStatus, Precautions};
 use smr_node::{Cause, ExitReport, Stall};
 use smr_plan::Durability;
 use smr_replica::programs::Programs;
-use smr_replica::{AgreedSettings, Rights, Version};
+use smr_replica::{AgreedSettings, Rights};
 use smr_wire::{Descriptor, Epoch, ServiceId, View};
 use std::collections::BTreeMap;
 
@@ -27,8 +27,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         address: "x:1".to_owned(),
         uptime_ms: 1,
         phase: NodePhase::Ready,
-        version: Version::LATEST,
-        follows: Version::LATEST,
+        version: smr_replica::FORMAT,
         program: None,
         programs: Programs::default(),
         unreleased: false,
@@ -77,7 +76,7 @@ pub(crate) fn up(replica: u16) -> ReplicaHealth {
         rights: Rights::default(),
         program_faults: Vec::new(),
         endless: 0,
-        compares: false,
+        vitals: smr_replica::vitals::Vitals::default(),
         commands: Default::default(),
         tuned: Vec::new(),
         counters: BTreeMap::new(),

@@ -1,4 +1,3 @@
-use smr_replica::Version;
 use smr_wire::Slot;
 use smr_wire::delivery::StreamStatus;
 
@@ -61,14 +60,11 @@ fn each_risk_of_the_service_needs_f_plus_1_reports_and_has_its_own_advice() {
 fn differing_states_name_a_replica_that_can_be_the_source_or_else_the_rescue() {
     let mut blueprint = blueprint("kv", 1);
     blueprint.durability = smr_plan::Durability::Disk;
-    for (version, advice) in
-        [(Version::V0_4_0, "rescue kv --adopt 1`"), (Version::V0_3_0, "rescue kv --stalled`")]
-    {
-        let mut replicas = four_with(|status| status.version = version);
-        replicas[0] = gone(0);
-        let (_, cure) = differing_states(&blueprint, &replicas);
-        assert!(cure.contains(advice), "{cure}");
-    }
+    let cure = |replicas: &[_]| differing_states(&blueprint, replicas).1;
+    let mut replicas = four_with(|_| {});
+    replicas[0] = gone(0);
+    assert!(cure(&replicas).contains("rescue kv --adopt 1`"), "{}", cure(&replicas));
+    assert!(cure(&replicas[..1]).contains("rescue kv --stalled`"), "{}", cure(&replicas[..1]));
 }
 
 #[test]

@@ -3,7 +3,6 @@ use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_node::Public;
 use smr_node::serve::PublicFile;
 use smr_plan::Blueprint;
-use smr_replica::Version;
 use smr_wire::{ConfigurationNumber, ServiceId};
 
 use super::*;
@@ -46,7 +45,7 @@ pub(crate) fn public(incarnation: u8) -> Public {
 /// The machine of a replica that has published this incarnation.
 pub(crate) fn machine(incarnation: u8, process: Option<Handle>) -> Seen {
     let replica = public(incarnation);
-    let file = PublicFile { replica, incarnations: None, pid: 7, metrics: None, begins: Version::LATEST };
+    let file = PublicFile { replica, incarnations: None, pid: 7, metrics: None, begins: smr_replica::FORMAT };
     Seen { public: Some(file), is_current: true, process, ..Seen::out_of_reach() }
 }
 

@@ -81,7 +81,7 @@ mod tests {
     use smr_node::local::Local;
     use smr_node::trusted::BackingName;
     use smr_replica::programs::Right;
-    use smr_replica::{Config, FirstConfiguration, Scheduling, Version, ZoneGrant};
+    use smr_replica::{Config, FirstConfiguration, Scheduling, ZoneGrant};
     use smr_transport::tls::ChannelKey;
     use smr_wire::Timestamp;
 
@@ -97,27 +97,24 @@ mod tests {
     fn join(dir: &Path) -> (ServiceId, PublicKey) {
         let identity = Identity::create_or_open(dir).unwrap();
         let replica = identity.public(PublicKey([1; 32]), None, "127.0.0.1:1".to_owned());
-        let genesis = Genesis::new(
-            FirstConfiguration {
-                name: "kv".to_owned(),
-                application: "kv".to_owned(),
-                protocol: ProtocolName::Solo,
-                faults: 0,
-                members: vec![replica.clone().member()],
-                administrator: ChannelKey::from_seed(&ADMINISTRATOR).public(),
-                durable: false,
-                scheduling: Scheduling::sequential(),
-                config: Config::default(),
-            },
-            Version::LATEST,
-        );
+        let genesis = Genesis::new(FirstConfiguration {
+            name: "kv".to_owned(),
+            application: "kv".to_owned(),
+            protocol: ProtocolName::Solo,
+            faults: 0,
+            members: vec![replica.clone().member()],
+            administrator: ChannelKey::from_seed(&ADMINISTRATOR).public(),
+            durable: false,
+            scheduling: Scheduling::sequential(),
+            config: Config::default(),
+        });
         fs::write(dir.join(GENESIS_FILE), genesis.bytes()).unwrap();
         let public = serde_json::to_vec(&PublicFile {
             replica,
             incarnations: None,
             pid: 1,
             metrics: None,
-            begins: Version::LATEST,
+            begins: smr_replica::FORMAT,
         })
         .unwrap();
         fs::write(dir.join(smr_node::serve::PUBLIC_FILE), public).unwrap();

@@ -6,7 +6,6 @@ use smr_app_fuzz::{Finding, Kind, Report, Warning, WarningKind};
 use smr_crypto::Digest;
 use smr_node::program::digest;
 use smr_pack::Pack;
-use smr_sdk_host::Rules;
 
 use crate::state::error::DeployError;
 use crate::state::options::Consent;
@@ -56,10 +55,9 @@ fn has_run(service: &ServiceDir, program: &Path) -> bool {
     builds.any(|build| code(&programs.path(build.digest)) == Some(wanted))
 }
 
-/// Identifies an application, whichever `smrcloud` and rules its pack has.
+/// Identifies an application, whichever `smrcloud` its pack has.
 fn code(program: &Path) -> Option<Digest> {
-    let Ok(mut pack) = Pack::open(program) else { return digest(program).ok() };
-    pack.rules = Rules::default();
+    let Ok(pack) = Pack::open(program) else { return digest(program).ok() };
     pack.contents().ok()
 }
 

@@ -3,19 +3,13 @@
 use smr_app::host::release::Report;
 use smr_text::untrusted::one_line;
 
-use crate::provider::rehearsal::{Found, Rehearsal};
+use crate::provider::rehearsal::Rehearsal;
 use crate::state::options::{Consent, DeployOptions};
-
-/// Programs and agents of release 0.3.0 give no report. They give these reasons only after a start.
-const AFTER_A_START: [&str; 4] =
-    ["it does not take ", "it fails at ", "it cannot read key ", "it cannot read `"];
 
 /// The result under the flags of the operator, and the failure that `--replace-program` has overruled.
 pub(super) fn of(rehearsal: Rehearsal, options: &DeployOptions) -> (Rehearsal, Option<String>) {
     let Rehearsal::Failed { why, started, needs_consent } = rehearsal else { return (rehearsal, None) };
     let is_forced = options.consent.replaces_program;
-    let started =
-        started.or_else(|| AFTER_A_START.iter().any(|start| why.starts_with(start)).then(Found::default));
     let Some(found) = started.filter(|_| needs_consent || is_forced) else {
         return (Rehearsal::failed(why), None);
     };
@@ -45,6 +39,7 @@ fn objection(report: &Report, consent: Consent) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::provider::rehearsal::Found;
 
     fn passes(rehearsal: &Rehearsal, flag: fn(&mut DeployOptions)) -> bool {
         let mut options = DeployOptions::new("".into(), "".into());
@@ -70,7 +65,6 @@ mod tests {
     fn only_a_program_that_starts_can_be_forced() {
         let forced = |rehearsal| passes(&rehearsal, |options| options.consent.replaces_program = true);
         assert!(forced(stranding(false)));
-        assert!(forced(Rehearsal::failed("it does not take the waiting command `a`".to_owned())));
         assert!(!forced(Rehearsal::failed("it cannot read the state after slot 8".to_owned())));
     }
 }

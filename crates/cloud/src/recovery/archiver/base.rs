@@ -4,8 +4,7 @@ use smr_app::state::{Chunk, Section};
 use smr_archive::{BaseWriter, Point};
 use smr_crypto::Digest;
 use smr_node::clock;
-use smr_replica::Genesis;
-use smr_replica::system::SystemState;
+use smr_wire::Timestamp;
 
 use super::ArchiverError;
 use super::jobs::{Jobs, Opened};
@@ -32,7 +31,7 @@ pub(super) fn take(jobs: &Jobs, opened: &Opened, job: BaseJob) -> Result<Outcome
             return Err(ArchiverError::Behind { service: slot, archive: job.floor });
         }
         let digests = sources.digests(&offer).await?;
-        let point = Point { slot, time: system(&mut sources, &digests, &genesis).await?.time };
+        let point = Point { slot, time: time(&mut sources, &digests).await? };
         copy(jobs, &mut sources, &digests, &mut writer).await?;
         drop(sources);
         // The job that uploads the program reports why it is missing.
@@ -43,18 +42,13 @@ pub(super) fn take(jobs: &Jobs, opened: &Opened, job: BaseJob) -> Result<Outcome
     })
 }
 
-/// It is in the first sections.
-async fn system(
-    sources: &mut Sources,
-    digests: &[Digest],
-    genesis: &Genesis,
-) -> Result<SystemState, ArchiverError> {
+/// The agreed time, which is in the first sections.
+async fn time(sources: &mut Sources, digests: &[Digest]) -> Result<Timestamp, ArchiverError> {
     let mut chunks = Vec::new();
     for (number, digest) in (0..).zip(digests) {
         chunks.extend(Section::flat(&sources.sections(number, &[*digest]).await?));
-        if let Some((bytes, _)) = Chunk::split_others(&chunks) {
-            return SystemState::read(&bytes, genesis)
-                .map_err(|error| ArchiverError::Unreadable(error.to_string()));
+        if let Some(time) = Chunk::split_others(&chunks).and_then(|(bytes, _)| smr_migrate::time_of(&bytes)) {
+            return Ok(time);
         }
     }
     Err(ArchiverError::Unreadable("it ends too soon".to_owned()))

@@ -140,8 +140,9 @@ impl Link {
             let report = match report {
                 Some(recent) => recent,
                 None => {
-                    let (status, vitals) = client.report().await.map_err(words)?;
-                    Arc::new(Report { at: Instant::now(), status, purged: vitals.purges.scrubbed_slot })
+                    let status = client.status().await.map_err(words)?;
+                    let purged = status.vitals.purges.scrubbed_slot;
+                    Arc::new(Report { at: Instant::now(), status, purged })
                 }
             };
             let excerpt = client.tail(query).await.map_err(words)?;
@@ -161,7 +162,7 @@ impl Link {
 
 fn words(error: OperatorError) -> String {
     match error {
-        old if old.is_unknown() => "they run a release before 0.4.0; release the program again".to_owned(),
+        old if old.is_unknown() => "they run an earlier release of SMRCloud; upgrade the service".to_owned(),
         other => other.to_string(),
     }
 }

@@ -118,16 +118,16 @@ fn access(policy: &ArchivePolicy) -> Access {
 
 /// Reads the file as `--passphrase-file` does.
 pub(super) fn passphrase(path: &Path) -> Result<Zeroizing<String>, ArchiverError> {
-    let bad = |why| ArchiverError::Passphrase(format!("{} {why}", path.display()));
+    let bad = |why: &str| ArchiverError::Passphrase(format!("{} {why}", path.display()));
     let bytes = files::read_secret(path, PASSPHRASE_BYTES_MAX);
     let bytes = bytes.map_err(|error| ArchiverError::Passphrase(error.to_string()))?;
     let bytes = Zeroizing::new(bytes.ok_or_else(|| bad("does not exist"))?);
-    let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| bad("is not in UTF-8"))?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let line = text.strip_suffix('\n').unwrap_or(text);
+    let text = smr_text::decode(&bytes).map_err(|why| bad(&format!("cannot be read: {why}")))?;
+    let text = Zeroizing::new(text.into_owned());
+    let line = text.strip_suffix('\n').unwrap_or(&text);
     match line.strip_suffix('\r').unwrap_or(line) {
         "" => Err(bad("is empty")),
+        line if line.contains('\0') => Err(bad("has zero bytes; save the file as UTF-8")),
         line if line.contains(['\n', '\r']) => Err(bad("has more than one line")),
         line => Ok(Zeroizing::new(line.to_owned())),
     }

@@ -252,7 +252,8 @@ impl Backup {
     }
 
     /// As [`Backup::read`], with the builds of the program, which take room on the disk of `home` until they
-    /// are dropped. There are none in a backup of a built-in application, or of release 0.2.0.
+    /// are dropped. There are none for a built-in application, or if the program cannot run under this
+    /// release.
     ///
     /// # Errors
     /// The same, or the disk is full.
@@ -371,7 +372,12 @@ fn read(
     let builds = if form == WITH_PROGRAM { read_builds(&mut file, dir)? } else { Vec::new() };
     check_digest(file)?;
     let (contents, genesis, keys, _) = open_header(header, sections.iter().map(Section::digest).collect())?;
-    let state = Snapshot::of_sections(sections).read(&genesis).map_err(wrong)?;
+    let stored = Snapshot::of_sections(sections);
+    let state = smr_migrate::state(&stored, &genesis).map_err(wrong)?;
+    let builds = match dir.filter(|_| smr_migrate::needs_conversion(&stored)) {
+        Some(dir) => Build::upgraded(&builds, dir)?,
+        None => builds,
+    };
     Ok((Backup::new(contents, keys, genesis, state)?, builds))
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_os::files::{FileError, private_dir};
+use smr_pack::Pack;
 use smr_plan::{Application, Blueprint};
 
 use crate::state::programs::Programs;
@@ -29,7 +30,7 @@ impl Build {
         }
         let programs = Programs::of(service);
         let runs = programs.runs().map_err(|error| error.to_string())?;
-        let runs = runs.ok_or("an earlier release deployed the service, and kept no copy of it")?;
+        let runs = runs.ok_or("the service has no copy of it")?;
         let builds = runs.program.all().map(|build| {
             let path = build.original.clone().unwrap_or_else(|| programs.path(build.digest));
             Build::open(&path, build.digest).map_err(|error| format!("{}: {error}", path.display()))
@@ -44,6 +45,21 @@ impl Build {
         }
         file.rewind()?;
         Ok(Build { digest, file })
+    }
+
+    /// The `builds` of an earlier release with this `smrcloud`, on the disk of `dir`. There are none if one
+    /// is a Rust program, or needs a mode that is gone. A restore then takes the described program.
+    pub(crate) fn upgraded(builds: &[Build], dir: &Path) -> io::Result<Vec<Build>> {
+        let open =
+            |build: &Build| Pack::open(&build.path()).ok().filter(|pack| pack.removed_mode().is_none());
+        let packs: Option<Vec<Pack>> = builds.iter().map(open).collect();
+        let repack = |pack: &Pack| {
+            let scratch = tempfile::tempdir_in(dir)?;
+            let file = scratch.path().join("program");
+            pack.repack(&smr_node::program::this(), &file)?;
+            Build::open(&file, Digest::of_stream(File::open(&file)?)?)
+        };
+        packs.iter().flatten().map(repack).collect()
     }
 
     /// A path of the file for this process, as long as the build exists.

@@ -137,7 +137,7 @@ impl Sources {
         let answers = self.ask_each(async |client| client.status().await).await;
         let faults = u16::try_from(self.faults).expect("from a blueprint");
         if let Some(order) =
-            checkpoint_order(signer, Reports::new(answers.iter().map(|(_, status)| status), faults))
+            checkpoint_order(signer, &Reports::new(answers.iter().map(|(_, status)| status), faults))
         {
             self.ask_each(async |client| client.order(order.clone()).await).await;
         }

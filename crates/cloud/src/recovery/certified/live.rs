@@ -41,7 +41,7 @@ pub(in crate::recovery) async fn read_service<T: Send + 'static>(
     let origin = Origin { blueprint: record.blueprint.clone(), genesis, checkpoint };
     let reader = spawn_blocking(move || {
         let report = |progress| drop(sender.send(Message::Progress(progress)));
-        read(Certified::open(&origin, &mut Remote { lengths, sender: &sender }, &report)?)
+        read(Certified::open(&origin, &mut Remote { lengths, sender: &sender }, &mut None, &report)?)
     });
     Fetcher { sources, slot: checkpoint.slot, digests, large: BTreeMap::new() }
         .serve(messages, on_progress)

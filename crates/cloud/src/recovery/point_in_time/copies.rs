@@ -62,10 +62,17 @@ impl<'a> Copies<'a> {
         Ok(file.and_then(|mut file| file.write_all(&bytes)).map_err(|error| FileError::io(path, error))?)
     }
 
-    /// It outlasts the directory.
-    pub(super) fn build(&self, build: Digest) -> Result<Build, Unrecovered> {
-        let path = self.file(build)?;
-        Ok(Build::open(&path, build).map_err(|error| FileError::io(&path, error))?)
+    /// They outlast the directory. Those of an earlier release are [upgraded](Build::upgraded).
+    pub(super) fn builds(&self, digests: &[Digest], are_outdated: bool) -> Result<Vec<Build>, Unrecovered> {
+        let open = |build: &Digest| -> Result<Build, Unrecovered> {
+            let path = self.file(*build)?;
+            Ok(Build::open(&path, *build).map_err(|error| FileError::io(&path, error))?)
+        };
+        let builds = digests.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+        if !are_outdated {
+            return Ok(builds);
+        }
+        Ok(Build::upgraded(&builds, &self.dir).map_err(|error| FileError::io(&self.dir, error))?)
     }
 }
 

@@ -22,7 +22,7 @@ use super::log::{Chain, Log};
 use super::{Step, Unrecovered, builds_of, unusable};
 use crate::provider::spawn;
 use crate::recovery::archiver::stored::Header;
-use crate::recovery::rescue::exit_reason;
+use crate::salvage::execution::exit_reason;
 use crate::state::refusal::CAUSE;
 
 /// The end of a program's standard error that is kept. It may print for each command of the log.
@@ -59,7 +59,7 @@ impl Replay<'_> {
     ) -> Result<Snapshot, Unrecovered> {
         let (base, mut asked, mut attempts) = (self.route.base.point, None, Attempts::default());
         loop {
-            let system = state.read(&self.header.genesis).map_err(unusable)?.0;
+            let system = smr_migrate::state(&state, &self.header.genesis).map_err(unusable)?.0;
             let chain =
                 Chain { end: Point { slot: system.slot, time: system.time }, history: system.history };
             if system.slot == target.slot {
@@ -133,7 +133,6 @@ impl Replay<'_> {
                     program.send(&first(&builds))?;
                 }
                 Call::Stopped(next) => return Ok((program.receive_state()?, next)),
-                _ => return Err(std::io::Error::from(std::io::ErrorKind::Unsupported).into()),
             }
         }
     }

@@ -6,8 +6,8 @@ use serde::Serialize;
 use smr_node::clock;
 use smr_node::operator::Client;
 use smr_plan::ServiceName;
+use smr_replica::Adopt;
 use smr_replica::vitals::RiskKind;
-use smr_replica::{Adopt, Version};
 use smr_wire::{ReplicaId, Slot};
 use tokio::time::{Instant, sleep};
 
@@ -68,7 +68,8 @@ async fn order(
     while began.elapsed() < timeout {
         let question = move |mut client: Client| async move {
             client.submit(order).await?;
-            let (status, vitals) = client.report().await?;
+            let status = client.status().await?;
+            let vitals = &status.vitals;
             let (number, slot) = vitals.adoption;
             let has_state = number >= order.number && status.stable >= slot;
             Ok(has_state.then(|| (status.stable, vitals.shows(RiskKind::VerbQuarantined))))
@@ -93,13 +94,11 @@ async fn signed(
 ) -> Result<(Adopt, Duration), AdoptionError> {
     let name = || service.name().clone();
     let unfit = |why: String| AdoptionError::Unfit { name: name(), replica, why };
-    let question = |mut client: Client| async move { client.report().await };
+    let question = |mut client: Client| async move { client.status().await };
     let answer = ask_all(service, record, ASK_TIMEOUT, |other| other == replica, question).await?.pop();
     let (_, answer) = answer.ok_or_else(|| unfit("the service has no such replica".to_owned()))?;
-    let (status, vitals) = answer.map_err(|error| unfit(format!("it does not answer ({error})")))?;
-    if status.version < Version::V0_4_0 {
-        return Err(AdoptionError::NotUpgraded { name: name() });
-    }
+    let status = answer.map_err(|error| unfit(format!("it does not answer ({error})")))?;
+    let vitals = &status.vitals;
     if !can_be_source(status.phase) {
         return Err(unfit("it is being repaired or readmitted".to_owned()));
     }
@@ -116,11 +115,6 @@ pub enum AdoptionError {
          none can be, type `smrcloud rescue {name} --stalled`"
     )]
     Unfit { name: ServiceName, replica: ReplicaId, why: String },
-    #[error(
-        "{name} follows the rules of an earlier release, which cannot adopt a state: type \
-         `smrcloud rescue {name} --stalled`"
-    )]
-    NotUpgraded { name: ServiceName },
     #[error(
         "too few replicas have taken the state of replica {replica} so far. If `smrcloud status {name}` shows that \
          enough run, the log has no slot left for the order: type `smrcloud rescue {name} --stalled`"

@@ -32,7 +32,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The directory of each replica on this machine: its own, or a copy that is deleted afterwards.
 pub(super) struct Directories {
-    all: Vec<PathBuf>,
+    pub(super) all: Vec<PathBuf>,
     fetched: Draft,
     /// The agents that have not answered, so they may resume their replicas.
     pub(super) unreached: Vec<Away>,

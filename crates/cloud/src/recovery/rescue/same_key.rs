@@ -16,7 +16,7 @@ use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::Blueprint;
 use smr_replica::rescue::with_members;
 use smr_replica::restore::after_unused_slots;
-use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot, Version};
+use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot};
 use smr_wire::ReplicaId;
 
 use super::fetching::Directories;
@@ -38,15 +38,12 @@ pub(super) fn obstacle(
     state: &Snapshot,
     keys: impl IntoIterator<Item = ReplicaId>,
 ) -> Option<String> {
-    let Ok((system, _)) = state.read(genesis) else { return Some("its state cannot be read".to_owned()) };
+    let Ok((system, _)) = state.read() else { return Some("its state cannot be read".to_owned()) };
     if !genesis.durable {
         return Some("its state was in memory, and all its replicas had to stop".to_owned());
     }
     if counts_on_tpms(&record.blueprint) {
         return Some("the TPMs of its machines certify its trusted cores".to_owned());
-    }
-    if system.version < Version::V0_2_0 {
-        return Some("an earlier release ran it, which could not change members".to_owned());
     }
     let current = system.configurations.current();
     if current.members.len() != record.replicas.len() {
@@ -81,7 +78,7 @@ pub(super) fn create(
     upgraded: Option<&Builds>,
 ) -> Result<Record, RescueError> {
     let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
-    let (mut system, application) = state.read(genesis).map_err(|error| unreadable(&error))?;
+    let (mut system, application) = state.read().map_err(|error| unreadable(&error))?;
     let application = crate::recovery::after_loss(&blueprint.application, &application)
         .map_err(|error| unreadable(&error))?;
     new.create()?;
@@ -124,7 +121,7 @@ pub(super) fn create(
     members::write(&new.path(), &order)?;
     administrator::write_later(&new.path(), genesis, &signer.public())?;
     if let Some(builds) = upgraded {
-        upgrade::apply(&mut system, builds, blueprint, genesis, &signer);
+        upgrade::name(&mut system, builds, genesis, &signer);
     }
     next.note_relay(Some(&signer));
     give_rights(&mut system, &next, clock());

@@ -152,7 +152,7 @@ impl Successor {
     ) -> Result<Start, RescueError> {
         let Successor { state, upgraded, genesis, mut blueprint, .. } = self;
         let unreadable = |error: &dyn ToString| RescueError::Unreadable { why: error.to_string() };
-        let (system, application) = state.read(&genesis).map_err(|error| unreadable(&error))?;
+        let (system, application) = state.read().map_err(|error| unreadable(&error))?;
         let application =
             after_loss(&blueprint.application, &application).map_err(|error| unreadable(&error))?;
         let initial = InitialState::of_checkpoint(&application).map_err(|error| unreadable(&error))?;

@@ -3,8 +3,8 @@
 use smr_text::untrusted::one_line;
 use smr_wire::{ReplicaId, Slot};
 
-use super::judgement::{About, Conflict, Judgement, Proven};
 use super::{Key, Report, Store};
+use crate::salvage::judgement::{About, Conflict, Judgement, Proven};
 
 /// Lines for the slots above a checkpoint. JSON has all of them.
 const SPANS_MAX: usize = 4;

@@ -2,8 +2,7 @@
 
 use smr_app::host::with_timers_parked;
 use smr_node::clock;
-use smr_plan::{Application, Blueprint, ServiceName};
-use smr_replica::Version;
+use smr_plan::{Blueprint, ServiceName};
 use smr_replica::initial_state::InitialState;
 
 use super::Backup;
@@ -11,15 +10,6 @@ use crate::recovery::succession::{BackupKeys, Original, Purpose};
 use crate::state::recovery::HELD_REASON;
 use crate::state::service::Home;
 use crate::state::users::{Users, UsersFull};
-
-/// What becomes of the timers in a state under a new key.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum HeldTimers {
-    /// So many wait for `resume`.
-    Waiting(u64),
-    /// Some should wait, but the program is too old to read parked timers.
-    Unsupported,
-}
 
 impl Backup {
     /// For a restore under `name`.
@@ -62,19 +52,12 @@ impl Backup {
     }
 
     /// The state for a service under a new key. All timers of a copy wait. A pause ends with the old key, so
-    /// the timers of a paused verb wait after a take-over, too.
-    pub fn held_state(&self) -> (InitialState, HeldTimers) {
+    /// the timers of a paused verb wait after a take-over, too. Also returns the number of those that wait.
+    pub fn held_state(&self) -> (InitialState, u64) {
         let (state, paused) = (self.initial_state(), Vec::from_iter(self.paused_verbs()));
         let is_held = |verb: &str| self.purpose == Purpose::Copy || paused.iter().any(|it| it == verb);
         let parked = with_timers_parked(state.chunks(), HELD_REASON, &is_held);
         let (chunks, count) = parked.expect("it was decoded when the backup was read");
-        let is_builtin = matches!(self.record().blueprint.application, Application::Builtin(_));
-        match count {
-            0 => (state, HeldTimers::Waiting(0)),
-            _ if is_builtin || self.system.version >= Version::V0_4_0 => {
-                (InitialState::of_chunks(chunks), HeldTimers::Waiting(count))
-            }
-            _ => (state, HeldTimers::Unsupported),
-        }
+        (if count == 0 { state } else { InitialState::of_chunks(chunks) }, count)
     }
 }

@@ -6,13 +6,11 @@ use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
 use smr_node::Public;
 use smr_plan::{Application, Blueprint, ZoneName};
-use smr_replica::{Version, ZoneGrant};
+use smr_replica::ZoneGrant;
 use smr_wire::{ReplicaId, ServiceId, Timestamp};
 
 use super::ZoneError;
 use super::known::Known;
-use crate::inventory::collection::{ASK_TIMEOUT, look};
-use crate::inventory::reports::Reports;
 use crate::provider::{Handle, Provider};
 use crate::state::error::DeployError;
 use crate::state::record::Record;
@@ -99,11 +97,6 @@ pub async fn grant(
         } else {
             ZoneError::NoReplica { name, zone, zones }
         });
-    }
-    let health = look(service, record, provider, ASK_TIMEOUT).await?;
-    let version = Reports::of(&health, record.blueprint.faults).reached(|status| status.version);
-    if let Some(version) = version.filter(|version| *version < Version::V0_2_0) {
-        return Err(ZoneError::Early { version });
     }
     let (signer, id) = service.signer(record)?;
     let identities = replicas.values().map(|replica| replica.known.public.identity).collect();

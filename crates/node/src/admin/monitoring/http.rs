@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use smr_http::{Connection, Handler, Http1, Listener, Protocols, Task};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Monitored;
 
@@ -25,8 +22,8 @@ const REQUEST_BYTES_MAX: usize = 16 << 10;
 /// Time for a connection, from its acceptance to the last byte of the answer.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Pause after a connection could not be accepted, for example because too many files are open.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const PROTOCOLS: Protocols =
+    Protocols::Http1(Http1 { head_bytes_max: REQUEST_BYTES_MAX, head_timeout: None, keep_alive: false });
 
 const PAGES: &str = "there are /metrics, /healthz and /readyz";
 
@@ -34,38 +31,28 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 /// Answers requests until the task is aborted.
 pub(super) async fn serve(listener: TcpListener, of: Arc<impl Monitored>) {
-    let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let permit = connections.clone().acquire_owned().await.expect("the semaphore is never closed");
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
+    let admit = |stream, _| -> Option<Task> {
         let of = of.clone();
-        tokio::spawn(async move {
-            let service = service_fn(|request| answer(request, &*of));
-            let mut http = http1::Builder::new();
-            http.keep_alive(false).max_buf_size(REQUEST_BYTES_MAX).header_read_timeout(None);
-            // A client that breaks the connection needs no answer.
-            let _ = timeout(CONNECTION_TIME_MAX, http.serve_connection(TokioIo::new(stream), service)).await;
-            drop(permit);
-        });
-    }
+        let handler = Handler::new(move |request| answer(request, of.clone()));
+        let served = timeout(CONNECTION_TIME_MAX, Connection::new(Box::new(stream), PROTOCOLS, handler));
+        Some(Box::pin(async { served.await.unwrap_or(()) }))
+    };
+    Listener::new(listener, CONNECTIONS_MAX).run(admit).await;
 }
 
-async fn answer(request: Request<Incoming>, of: &impl Monitored) -> Result<Response<String>, !> {
+async fn answer(request: Request<Incoming>, of: Arc<impl Monitored>) -> Response<String> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let mut refusal =
             page(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD are possible\n".to_owned());
         refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
-        return Ok(refusal);
+        return refusal;
     }
-    Ok(match request.uri().path() {
+    match request.uri().path() {
         "/metrics" => page(StatusCode::OK, super::Exposition::CONTENT_TYPE, of.metrics().await.into_text()),
         "/healthz" => probe(of.health().await),
         "/readyz" => probe(of.readiness().await),
         _ => page(StatusCode::NOT_FOUND, TEXT, format!("{PAGES}\n")),
-    })
+    }
 }
 
 fn probe(result: Result<(), String>) -> Response<String> {

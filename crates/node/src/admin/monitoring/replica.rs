@@ -37,9 +37,9 @@ impl ReplicaMonitor {
         runtime.upgrade().ok_or_else(|| "it is ending".to_owned())
     }
 
-    async fn status(&self) -> Result<(NodeStatus, Vitals), String> {
+    async fn status(&self) -> Result<NodeStatus, String> {
         let runtime = self.runtime()?;
-        match timeout(ANSWER_TIME_MAX, operator::report(&runtime)).await {
+        match timeout(ANSWER_TIME_MAX, operator::status(&runtime)).await {
             Ok(status) => status.ok_or_else(|| "it is ending".to_owned()),
             Err(_) => Err(format!("its event loop gives no answer within {ANSWER_TIME_MAX:?}")),
         }
@@ -54,10 +54,10 @@ impl Monitored for ReplicaMonitor {
         let mut page = Exposition::new(&[("service", service), ("replica", &replica)]);
         page.gauge("smrcloud_responsive", "Whether the event loop of the replica answers.")
             .is(u8::from(status.is_some()));
-        if let Some((status, vitals)) = &status {
-            of_status(&mut page, status, vitals);
-            of_vitals(&mut page, vitals);
-            of_streams(&mut page, &vitals.streams);
+        if let Some(status) = &status {
+            of_status(&mut page, status);
+            of_vitals(&mut page, &status.vitals);
+            of_streams(&mut page, &status.vitals.streams);
             of_consumers(&mut page, &status.consumers);
         }
         of_metrics(&mut page, &runtime.metrics);
@@ -70,14 +70,13 @@ impl Monitored for ReplicaMonitor {
     }
 
     async fn readiness(&self) -> Result<(), String> {
-        let (status, vitals) = self.status().await?;
-        obstacle(&status, &vitals).map_or(Ok(()), Err)
+        obstacle(&self.status().await?).map_or(Ok(()), Err)
     }
 }
 
 /// Why a replica does not serve clients. The text contains no part of the state, which other users of the
 /// machine may not know.
-fn obstacle(status: &NodeStatus, vitals: &Vitals) -> Option<String> {
+fn obstacle(status: &NodeStatus) -> Option<String> {
     let name = &status.name;
     if status.phase == NodePhase::Halted {
         return Some(format!("it has halted; `smrcloud status {name}` shows why"));
@@ -88,7 +87,7 @@ fn obstacle(status: &NodeStatus, vitals: &Vitals) -> Option<String> {
     if status.core_stall.is_some() {
         return Some("its trusted core does not answer".to_owned());
     }
-    if vitals.is_log_stalled() {
+    if status.vitals.is_log_stalled() {
         return Some("its disk has stalled".to_owned());
     }
     if let Some(why) = lacks_quorum(&status.peers, status.faults) {
@@ -119,10 +118,9 @@ const PHASES: [NodePhase; 7] = [
     NodePhase::Halted,
 ];
 
-fn of_status(page: &mut Exposition, status: &NodeStatus, vitals: &Vitals) {
+fn of_status(page: &mut Exposition, status: &NodeStatus) {
     let flag = |holds: bool| u8::from(holds);
-    page.gauge("smrcloud_ready", "Whether the replica serves clients.")
-        .is(flag(obstacle(status, vitals).is_none()));
+    page.gauge("smrcloud_ready", "Whether the replica serves clients.").is(flag(obstacle(status).is_none()));
     page.gauge("smrcloud_phase", "1 for the phase of the replica.").state("phase", &PHASES, &status.phase);
     page.gauge("smrcloud_votes", "Whether the votes of the replica count.").is(flag(status.votes));
     page.gauge("smrcloud_view", "Current view, or the next one during a view change.").is(status.view);
@@ -132,7 +130,7 @@ fn of_status(page: &mut Exposition, status: &NodeStatus, vitals: &Vitals) {
     page.gauge("smrcloud_replicas_needed", "Replicas without which the service stops (n-f).")
         .is(status.replicas.saturating_sub(status.faults.into()));
     page.gauge("smrcloud_configuration", "Number of the configuration.").is(status.configuration);
-    page.gauge("smrcloud_version", "Version of the service's behaviour.").is(status.version.0);
+    page.gauge("smrcloud_version", "Format of the replica's state.").is(status.version);
     page.gauge("smrcloud_decided_slot", "Last slot of the decided prefix.").is(status.decided);
     page.gauge("smrcloud_executed_slot", "Last executed slot.").is(status.executed);
     page.gauge("smrcloud_checkpoint_slot", "Slot of the last stable checkpoint.").is(status.stable);

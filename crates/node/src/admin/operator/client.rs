@@ -3,10 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
-use smr_replica::vitals::Vitals;
 use smr_replica::witness::Accepted;
 use smr_replica::{ReadmissionCertificate, ZoneGrant};
 use smr_text::untrusted::one_line;
@@ -17,7 +14,7 @@ use tokio::io::{AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Answer, Ask, LaterAsk, NodeStatus, Order};
+use super::{Answer, Ask, NodeStatus, Order};
 use crate::admin::backup::{Part, Question};
 use crate::admin::statement::SignedServiceStatement;
 use crate::admin::tuned::Tuned;
@@ -77,20 +74,8 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn status(&mut self) -> Result<NodeStatus, OperatorError> {
-        self.report().await.map(|(status, _)| status)
-    }
-
-    /// As [`Client::status`], with the vitals of the same moment. Their type is internal to SMRCloud.
-    ///
-    /// # Errors
-    /// The connection fails, or the replica refuses.
-    pub async fn report(&mut self) -> Result<(NodeStatus, Vitals), OperatorError> {
-        let bytes = self.exchange(Ask::Status).await?;
-        match parsed(&bytes)? {
-            Answer::Status(status) => {
-                let Further::Status { vitals } = parsed(&bytes)?;
-                Ok((sanitized(*status), vitals))
-            }
+        match self.ask(Ask::Status).await? {
+            Answer::Status(status) => Ok(sanitized(*status)),
             other => Err(unexpected(other)),
         }
     }
@@ -126,10 +111,9 @@ impl Client {
     /// Sends a signed order, which the replica offers to the log until it has taken effect.
     ///
     /// # Errors
-    /// The connection fails, or the replica refuses. A replica of an earlier release may not know the order
-    /// ([`OperatorError::is_unknown`]).
+    /// The connection fails, or the replica refuses.
     pub async fn submit(&mut self, order: impl Into<smr_replica::Order>) -> Result<(), OperatorError> {
-        self.send(LaterAsk::Order(order.into()), &Answer::Ordered).await
+        self.order(Order::Signed(order.into())).await
     }
 
     /// Orders a replica whose replay differs in `slot` to give up the history that it witnessed.
@@ -137,7 +121,7 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn accept_replay(&mut self, slot: Slot, accepted: Accepted) -> Result<(), OperatorError> {
-        self.send(LaterAsk::AcceptReplay { slot, accepted }, &Answer::Ordered).await
+        self.send(Ask::AcceptReplay { slot, accepted }, &Answer::Ordered).await
     }
 
     /// Orders a replica in memory to write its state and its log to disk, within `time_limit`. If that
@@ -147,32 +131,24 @@ impl Client {
     /// The connection fails, or the replica cannot write them.
     pub async fn dump(mut self, time_limit: Duration) -> Result<(), OperatorError> {
         self.time_limit = time_limit;
-        self.send(LaterAsk::Dump, &Answer::Ordered).await
+        self.send(Ask::Dump, &Answer::Ordered).await
     }
 
     /// Links the replica to the other one of a planned replacement.
     ///
     /// # Errors
-    /// The connection fails, or the replica is of a release before 0.4.0.
+    /// The connection fails, or the replica refuses.
     pub async fn pair(&mut self, pairing: smr_replica::Pairing) -> Result<(), OperatorError> {
-        self.send(LaterAsk::Pair(Box::new(pairing)), &Answer::Ordered).await
+        self.send(Ask::Pair(Box::new(pairing)), &Answer::Ordered).await
     }
 
     /// Configures the clients that the replica accepts, and its local settings.
     ///
     /// # Errors
-    /// The connection fails, or the replica refuses. Replicas of the first release know neither question;
-    /// they accept all clients and use the settings of the genesis.
+    /// The connection fails, or the replica refuses.
     pub async fn adapt(&mut self, local: Local) -> Result<(), OperatorError> {
-        let (accepts_all, has_own) = (local.clients.is_none(), local.settings.is_empty());
-        for (ask, is_usual) in
-            [(Ask::Access(local.clients), accepts_all), (Ask::Settings(local.settings), has_own)]
-        {
-            match self.send(ask, &Answer::Ordered).await {
-                Err(error) if is_usual && error.is_unknown() => {}
-                answered => answered?,
-            }
-        }
+        self.send(Ask::Access(local.clients), &Answer::Ordered).await?;
+        self.send(Ask::Settings(local.settings), &Answer::Ordered).await?;
         let Some(checkpoints) = local.checkpoints else { return Ok(()) };
         self.send(Ask::Checkpoints(checkpoints), &Answer::Ordered).await
     }
@@ -181,8 +157,7 @@ impl Client {
     /// at once and after a restart, and clients of the replica learn it.
     ///
     /// # Errors
-    /// The connection fails, or the replica refuses. Replicas of earlier releases do not know the question
-    /// ([`OperatorError::is_unknown`]); they read only the file of [`crate::dir::addresses::write()`].
+    /// The connection fails, or the replica refuses.
     pub async fn addresses(&mut self, addresses: Vec<String>) -> Result<(), OperatorError> {
         self.send(Ask::Addresses(addresses), &Answer::Ordered).await
     }
@@ -196,7 +171,7 @@ impl Client {
     }
 
     /// Sends an order, and waits for its confirmation.
-    async fn send(&mut self, ask: impl Serialize, confirmation: &Answer) -> Result<(), OperatorError> {
+    async fn send(&mut self, ask: Ask, confirmation: &Answer) -> Result<(), OperatorError> {
         let answer = self.ask(ask).await?;
         if answer == *confirmation { Ok(()) } else { Err(unexpected(answer)) }
     }
@@ -212,25 +187,23 @@ impl Client {
     /// Asks for ended slots. The replica keeps them from the first such question on.
     ///
     /// # Errors
-    /// The connection fails, or the replica is of a release before 0.4.0.
-    #[doc(hidden)]
+    /// The connection fails, or the replica refuses.
     pub async fn tail(&mut self, query: Query) -> Result<Excerpt, OperatorError> {
-        self.send(LaterAsk::Tail(query), &Answer::Data).await?;
+        self.send(Ask::Tail(query), &Answer::Data).await?;
         Excerpt::decode(&self.frame(EXCERPT_BYTES_MAX).await?).map_err(OperatorError::Unexpected)
     }
 
-    /// As [`Client::chunks`], within so many sections. A release before 0.4.0 may send more.
+    /// As [`Client::chunks`], within so many sections. A replica that does not know the limit sends more.
     ///
     /// # Errors
     /// The connection fails, or the replica refuses.
-    #[doc(hidden)]
     pub async fn chunks_within(
         &mut self,
         section: u32,
         chunk: u8,
         sections_max: usize,
     ) -> Result<Vec<Part>, OperatorError> {
-        match self.send(LaterAsk::Chunks { section, chunk, sections_max }, &Answer::Data).await {
+        match self.send(Ask::Chunks { section, chunk, sections_max }, &Answer::Data).await {
             Err(error) if error.is_unknown() => return self.chunks(section, chunk).await,
             sent => sent?,
         }
@@ -241,25 +214,21 @@ impl Client {
     /// Asks for the number of chunks of each section of the kept snapshot.
     ///
     /// # Errors
-    /// The connection fails, or the replica is of a release before 0.4.0.
-    #[doc(hidden)]
+    /// The connection fails, or the replica refuses.
     pub async fn lengths(&mut self) -> Result<Vec<u8>, OperatorError> {
-        self.send(LaterAsk::Lengths, &Answer::Data).await?;
+        self.send(Ask::Lengths, &Answer::Data).await?;
         self.frame(ANSWER_BYTES_MAX).await
     }
 
-    async fn ask(&mut self, ask: impl Serialize) -> Result<Answer, OperatorError> {
-        parsed(&self.exchange(ask).await?)
-    }
-
-    async fn exchange(&mut self, ask: impl Serialize) -> Result<Vec<u8>, OperatorError> {
+    async fn ask(&mut self, ask: Ask) -> Result<Answer, OperatorError> {
         let sending = async {
             write_frame(&mut self.writer, &serde_json::to_vec(&ask)?).await?;
             self.writer.flush().await
         };
         let sent = timeout(self.time_limit, sending).await;
         sent.map_err(|_| OperatorError::Silent(self.time_limit))?.map_err(OperatorError::Broken)?;
-        self.frame(ANSWER_BYTES_MAX).await
+        let answer = self.frame(ANSWER_BYTES_MAX).await?;
+        serde_json::from_slice(&answer).map_err(|error| OperatorError::Unexpected(error.to_string()))
     }
 
     async fn frame(&mut self, bytes_max: usize) -> Result<Vec<u8>, OperatorError> {
@@ -283,20 +252,6 @@ impl OperatorError {
         // The words of serde for a name that its enum does not have.
         matches!(self, OperatorError::Refused(why) if why.starts_with("unknown variant"))
     }
-}
-
-/// The fields of an answer that [`Answer`] lacks.
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Further {
-    Status {
-        #[serde(default)]
-        vitals: Vitals,
-    },
-}
-
-fn parsed<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, OperatorError> {
-    serde_json::from_slice(bytes).map_err(|error| OperatorError::Unexpected(error.to_string()))
 }
 
 /// `status` with all its texts as single lines: a faulty replica may send any text.

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use smr_crypto::PublicKey;
+use smr_replica::vitals::Vitals;
 use smr_replica::{Event, ZoneGrant, ZoneReadmission};
 use smr_transport::frame::read_frame;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::{Answer, Ask, Asker, converse, send, status, turn_away};
+use super::{Answer, Ask, Asker, NodeStatus, converse, send, status, turn_away};
 use crate::clock::clock;
 use crate::runtime::{Control, Runtime};
 
@@ -64,7 +65,9 @@ pub(super) async fn answer(runtime: &Runtime, grant: &ZoneGrant, ask: Ask) -> Op
         return Some(Answer::Refused(bad));
     }
     Some(match ask {
-        Ask::Status => Answer::Status(Box::new(status(runtime).await?)),
+        Ask::Status => {
+            Answer::Status(Box::new(NodeStatus { vitals: Vitals::default(), ..status(runtime).await? }))
+        }
         Ask::Readmit(readmission) => {
             let readmission = ZoneReadmission { readmission, grant: grant.clone() };
             let event = Event::ReadmittedInZone(Box::new(readmission));

@@ -35,7 +35,6 @@ const CONTEXT_BYTES: usize = 40;
 pub(super) type LogPlace = (Slot, u32);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Comparison {
     /// Number of commands that at least one program has answered.
     pub compared: usize,
@@ -52,7 +51,6 @@ pub struct Comparison {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct VerbCount {
     pub verb: String,
     pub compared: usize,
@@ -61,7 +59,6 @@ pub struct VerbCount {
 
 /// Its texts are escaped and shortened.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Change {
     pub slot: Slot,
     pub command: String,
@@ -71,7 +68,6 @@ pub struct Change {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind", content = "text")]
-#[non_exhaustive]
 pub enum ShownReply {
     Answer(String),
     Fault(String),

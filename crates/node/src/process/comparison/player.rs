@@ -7,7 +7,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::host::release::driver::Driver;
 use smr_app::host::release::first_to_reverse;
 use smr_app::state::Chunk;
-use smr_app::{HostEvent, Rulings, SlotRules, SlotWork, Strategy};
+use smr_app::{HostEvent, SlotRules, SlotWork, Strategy};
 use smr_replica::{Genesis, Scheduling};
 use smr_wire::Slot;
 
@@ -44,7 +44,7 @@ pub(super) struct Player {
 
 #[derive(Clone, BorshSerialize, BorshDeserialize)]
 pub(super) enum Operation {
-    Execute(Box<SlotWork>, SlotRules),
+    Execute(Box<SlotWork>),
     /// It resets the rounds of the scheduler, so later replies depend on it.
     Checkpoint(Slot),
 }
@@ -93,7 +93,7 @@ impl Player {
     pub(super) fn perform(&mut self, operation: Operation) -> Result<(), Failure> {
         self.filler = operation.filler();
         match operation {
-            Operation::Execute(work, rules) => self.driver.host().execute_under(*work, rules)?,
+            Operation::Execute(work) => self.driver.host().execute(*work)?,
             Operation::Checkpoint(slot) => self.driver.host().checkpoint(slot, Strategy::Rolling)?,
         }
         self.outstanding += 1;
@@ -180,17 +180,15 @@ impl Drop for Player {
 
 impl Operation {
     fn filler(&self) -> Option<Operation> {
-        let Operation::Execute(last, rules) = self else { return None };
-        let deadlines = last.rulings.deadlines.as_ref().map(|_| Default::default());
-        let rulings = Rulings { deadlines, ..Rulings::default() };
+        let Operation::Execute(last) = self else { return None };
         let work = SlotWork {
             slot: last.slot.next(),
             commands: Vec::new(),
             timers: false,
             fill: true,
-            rulings,
+            rules: SlotRules::default(),
             ..**last
         };
-        Some(Operation::Execute(Box::new(work), SlotRules::of(rules.behaviour())))
+        Some(Operation::Execute(Box::new(work)))
     }
 }

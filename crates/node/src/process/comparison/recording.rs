@@ -29,6 +29,7 @@ use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::process::survivor::Survivor;
 use crate::run::applications::Applications;
 use crate::run::node::hosts::event_of;
+use crate::store::recovery::converted;
 
 /// A running replica deletes old checkpoints and segments while they are read.
 const ATTEMPTS: usize = 3;
@@ -54,7 +55,7 @@ impl Recording {
         let mut commands: BTreeMap<_, _> =
             self.replies.keys().chain(other.keys()).filter_map(waited).collect();
         for operation in &self.operations {
-            if let Operation::Execute(work, _) = operation {
+            if let Operation::Execute(work) = operation {
                 let places = (0..).map(|position| (work.slot, position));
                 commands.extend(places.zip(work.commands.iter().map(|it| it.split().1)));
             }
@@ -69,10 +70,10 @@ impl Recording {
 
     fn act(&mut self, effect: Effect, player: &mut Player) -> Result<(), Failure> {
         let operation = match effect {
-            Effect::Execute(work, mut rules) => {
+            Effect::Execute(mut work) => {
                 // That order was for an earlier program.
-                rules.reverses = None;
-                Operation::Execute(Box::new(work), rules)
+                work.rules.reverses = None;
+                Operation::Execute(Box::new(work))
             }
             Effect::Checkpoint { slot, .. } => Operation::Checkpoint(slot),
             Effect::Restore { slot, chunks, .. } if self.operations.is_empty() => {
@@ -148,9 +149,13 @@ impl<'a> Recorder<'a> {
         let mut attempt = 1;
         loop {
             let slot = self.store.slots().nth(age);
-            match slot.map(|slot| self.store.state(slot, &self.genesis)).transpose() {
-                Err(_) if attempt < ATTEMPTS => attempt += 1,
-                read => return Ok(read?),
+            match slot.map(|slot| self.store.state(slot)) {
+                None => return Ok(None),
+                Some(Err(_)) if attempt < ATTEMPTS => attempt += 1,
+                Some(read) => {
+                    let (certificate, stored) = read?;
+                    return Ok(Some((certificate, converted(stored, &self.genesis, self.dir)?)));
+                }
             }
             self.store = Survivor::read(self.dir, &self.genesis, self.me)?;
         }
@@ -162,7 +167,7 @@ impl<'a> Recorder<'a> {
     ) -> Result<(Replica, Scheduling), Failure> {
         let Recorder { dir, me, genesis, identity, store, .. } = self;
         let (configuration, initial) = match &checkpoint {
-            Some((_, state)) => (state.read(genesis)?.0.configurations.current().clone(), Vec::new()),
+            Some((_, state)) => (state.read()?.0.configurations.current().clone(), Vec::new()),
             None => (Configuration::first(genesis), initial_state::read(dir, genesis)?),
         };
         let key = identity.identity().public();

@@ -28,7 +28,7 @@ const FINDINGS_MAX: usize = 4096;
 /// Longer lines are no findings.
 const LINE_BYTES_MAX: usize = 4096;
 
-/// How a program differs from the state that it has tried. A program of an earlier release reports less.
+/// How a program differs from the state that it has tried.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Findings {

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_app::host::release::driver::Driver;
-use smr_app::host::release::{Driven, Rehearsal, StateCopy};
+use smr_app::host::release::{Driven, Rehearsal};
 use smr_app::host::swap;
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, Behaviour, HostEvent};
+use smr_app::{AnyHost, HostEvent};
 use smr_crypto::Digest;
 use smr_replica::scheduling::Scheduling;
 use smr_wire::{Slot, Timestamp};
@@ -40,7 +40,6 @@ pub(super) struct Task {
     /// The path of the replica.
     pub(super) dir: Vec<u8>,
     pub(super) scheduling: Scheduling,
-    pub(super) behaviour: Behaviour,
     pub(super) slot: Slot,
     pub(super) chunks: Vec<Chunk>,
     pub(super) time: Timestamp,
@@ -51,9 +50,8 @@ pub(super) struct Task {
 
 impl Task {
     pub(super) fn rehearsal(&self) -> Rehearsal {
-        let Task { behaviour, slot, time, seed, .. } = *self;
-        let (chunks, json_numbers) = (self.chunks.clone(), behaviour.json_numbers());
-        Rehearsal::new(StateCopy { slot, chunks, time, seed, json_numbers }, behaviour)
+        let Task { slot, time, seed, .. } = *self;
+        Rehearsal { slot, chunks: self.chunks.clone(), time, seed }
     }
 }
 

@@ -6,7 +6,7 @@
 //!   program:                   Slots                         Program          ... Stopped, state
 //! ```
 //!
-//! Archives keep their programs, so later releases have to speak this form too.
+//! Archives keep their programs, so this form must not change.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -31,19 +31,17 @@ pub struct Task {
 
 /// The slots that a program executes. Its results are always compared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Mandate {
     /// Those for which the log names it.
     Named,
     /// Those up to the next checkpoint: it has replaced a program that could not finish.
     Replacement,
-    /// All: each release of SMRCloud has the built-in applications of the earlier ones.
+    /// All: each `smrcloud` has the built-in applications.
     Builtin,
 }
 
 /// A message of the program.
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
-#[non_exhaustive]
 pub enum Call {
     /// It needs further slots.
     Slots,

@@ -4,12 +4,10 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use smr_app::WhichCommand;
 use smr_app::host::release::driver::Driver;
 use smr_app::host::swap::{Roots, swappable};
 use smr_app::state::Chunk;
 use smr_crypto::Digest;
-use smr_replica::config::ENDLESS_MS;
 use smr_replica::effect::WhichHost;
 use smr_replica::staging::Process;
 use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
@@ -24,6 +22,7 @@ use crate::process::rehearsal::offline::drive;
 use crate::run::applications::Applications;
 use crate::run::next_program::NextProgram;
 use crate::run::node::hosts::event_of;
+use crate::run::node::watchdog::wall_clock_limit;
 
 /// How long the application may execute without finishing a slot.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -66,7 +65,7 @@ impl<'a> Run<'a> {
     ) -> Result<Run<'a>, Failure> {
         let driver =
             drive(applications, &genesis.application, host_config(genesis, &configuration.scheduling))?;
-        let look = Duration::from_millis(configuration.config(genesis).command_ms.max(ENDLESS_MS));
+        let look = wall_clock_limit(&configuration.config(genesis));
         Ok(Run {
             feed: None,
             look,
@@ -153,7 +152,7 @@ impl<'a> Run<'a> {
 
     fn act(&mut self, effect: Effect) -> Result<Option<Ending>, Failure> {
         match effect {
-            Effect::Execute(work, rules) => self.driver.host().execute_under(work, rules)?,
+            Effect::Execute(work) => self.driver.host().execute(work)?,
             Effect::Checkpoint { slot, strategy } => self.driver.host().checkpoint(slot, strategy)?,
             Effect::Restore { slot, chunks, host: WhichHost::Same | WhichHost::Scheduled(_) } => {
                 self.driver.host().restore(slot, chunks);
@@ -165,13 +164,6 @@ impl<'a> Run<'a> {
                 return Ok(Some(Ending::OtherProgram(builds)));
             }
             Effect::Swap(effect) => self.swap(effect)?,
-            // The replica asks for the name of a command that differs.
-            Effect::Result { slot, which: which @ WhichCommand::Nth(_) } => {
-                if let Some(result) = self.driver.host().result(slot, &which) {
-                    let event = Event::Result { slot, which, result };
-                    self.replica.step(Input { clock: clock(), event }, &mut Vec::new());
-                }
-            }
             Effect::Chunk { slot, system, application, .. } => {
                 let state = || application.sections().map(|sections| Snapshot::new(&system, sections));
                 if slot >= self.offline.last

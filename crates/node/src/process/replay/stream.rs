@@ -61,8 +61,9 @@ impl Feed {
 pub(super) fn replay(dir: &Path, applications: &Applications) -> Result<(), Failure> {
     let mut administrator = Conversation::new(stdin().as_fd().try_clone_to_owned()?.into());
     let Task { genesis, last, mandate } = administrator.receive()?;
-    let (genesis, state) = (Arc::new(Genesis::read(genesis)?), administrator.receive_state()?);
-    let configuration = state.read(&genesis)?.0.configurations.current().clone();
+    let (genesis, stored) = (Arc::new(Genesis::read(genesis)?), administrator.receive_state()?);
+    let state = smr_migrate::snapshot(stored.clone(), &genesis).map_err(|error| error.to_string())?;
+    let configuration = state.read()?.0.configurations.current().clone();
     let running = match mandate {
         Mandate::Named => program::running(dir)?,
         Mandate::Replacement | Mandate::Builtin => Running { program: Digest::default(), right: Right::All },
@@ -70,9 +71,10 @@ pub(super) fn replay(dir: &Path, applications: &Applications) -> Result<(), Fail
     let (secrets, verifier) =
         (Identity::create_or_open(dir)?.secrets(), Verifier::new(SIGNATURES_REMEMBERED));
     let replica = Replica::streaming(genesis.clone(), secrets, Arc::new(verifier), &state)?.running(running);
+    drop(state);
     let offline = Offline { last, void_from: last.next(), accepts_changes: false };
     let mut feed =
-        Feed { administrator, mandate, configuration: configuration.number, has_ended: false, state };
+        Feed { administrator, mandate, configuration: configuration.number, has_ended: false, state: stored };
     let run = Run::start(replica, offline, (&genesis, &configuration), applications)?;
     let (next, state) = match run.fed_by(&mut feed).finish(None)? {
         Ending::State(_, state) => (None, state),

@@ -193,7 +193,6 @@ impl EventLoop {
         }
         match self.replica.halted() {
             Some(why @ Halt::Alone(_)) if self.disk.is_some() => Err(Ended::Flawed(why.clone())),
-            Some(Halt::Outdated(why)) => Err((*why).into()),
             Some(why @ Halt::SetBack(_)) => Err(Ended::SetBack(why.clone())),
             // A held effect may name the build that replaces this process.
             Some(Halt::OtherProgram(why)) if self.gate.is_open() => Err(why.clone().into()),
@@ -232,8 +231,8 @@ impl EventLoop {
         }
         let looker = || if self.replica.is_primary() { Looker::Primary } else { Looker::Other };
         let needs = self.execution.needs(looker);
-        for event in self.execution.overtime(self.replica.system()) {
-            self.step(event);
+        if let Some(stuck) = self.execution.watch(self.replica.system()) {
+            self.step(stuck);
         }
         if self.replica.runs_timers() {
             self.execution.note_timers_run();
@@ -523,10 +522,10 @@ impl EventLoop {
                     Err(error) => warn!(%error, "cannot change the key for shares; the replica tries again"),
                 }
             }
-            Effect::Execute(work, rules) => {
+            Effect::Execute(work) => {
                 self.questions.executes(Instant::now());
                 let configuration = self.replica.system().configurations.number();
-                self.execution.give(HostWork::Execute(work, rules, configuration));
+                self.execution.give(HostWork::Execute(work, configuration));
             }
             Effect::Checkpoint { slot, strategy } => {
                 let strategy = self.runtime.local.checkpoints().map_or(strategy, Into::into);
@@ -558,11 +557,6 @@ impl EventLoop {
             Effect::Archive(ended) => self.tail.push(*ended),
             Effect::Measure => {
                 self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));
-            }
-            Effect::Result { slot, which } => {
-                if let Some(result) = self.execution.result(slot, which) {
-                    self.runtime.sources.results.put(result);
-                }
             }
             Effect::Sign { statement, digest, share } => {
                 let runtime = self.runtime.clone();
@@ -642,14 +636,12 @@ impl EventLoop {
     fn publish(&self) {
         let certificate = self.replica.endpoint_certificate();
         let key = self.replica.group_key().map(|(epoch, key)| (epoch, key.service_key));
-        let version = self.replica.system().version;
         self.runtime.published.send_if_modified(|published| {
             let issued = |c: &smr_wire::EndpointCertificate| (c.endpoints.epoch, c.endpoints.issued);
-            let changed = published.key != key
-                || published.version != version
-                || published.certificate.as_ref().map(issued) != certificate.map(issued);
+            let changed =
+                published.key != key || published.certificate.as_ref().map(issued) != certificate.map(issued);
             if changed {
-                *published = Published { certificate: certificate.cloned(), key, version };
+                *published = Published { certificate: certificate.cloned(), key };
             }
             changed
         });

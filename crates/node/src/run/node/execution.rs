@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::state::Chunk;
-use smr_app::{AnyHost, SlotRules, SlotWork, Strategy, WhichCommand};
+use smr_app::{AnyHost, SlotWork, Strategy};
 use smr_crypto::Digest;
 use smr_replica::effect::WhichHost;
 use smr_replica::programs::OtherProgram;
@@ -20,7 +20,6 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use super::StartError;
-use super::endless_commands::Overtime;
 use super::hosts::{Hosted, Outlet};
 use super::retired::Retired;
 use super::standby::{Current, Preparation};
@@ -47,7 +46,7 @@ pub(super) const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
 #[expect(clippy::large_enum_variant, reason = "nearly all values are slots")]
 pub(super) enum HostWork {
-    Execute(SlotWork, SlotRules, ConfigurationNumber),
+    Execute(SlotWork, ConfigurationNumber),
     Checkpoint(Slot, Strategy),
 }
 
@@ -70,7 +69,6 @@ pub(super) struct Execution {
     /// So many of the first reports are from replaced hosts.
     stale_reports: u64,
     care: Care,
-    overtime: Overtime,
     times: SlotTimes,
     watchdog: Watchdog,
     retired: Retired,
@@ -88,7 +86,6 @@ impl Execution {
         let scheduling = runtime.genesis.scheduling.clone();
         let watchdog = Watchdog::new(&runtime);
         let hosted = Hosted::start(&runtime, applications, &scheduling, watchdog.progress())?;
-        let overtime = Overtime::of(applications.commands(&runtime.genesis.application));
         let current = Current::default();
         current.set(Some(&hosted.host));
         Ok(Execution {
@@ -103,7 +100,6 @@ impl Execution {
             reports: 0,
             stale_reports: 0,
             care: Care::default(),
-            overtime,
             times: SlotTimes::default(),
             watchdog,
             retired: Retired::default(),
@@ -153,27 +149,19 @@ impl Execution {
         &*self.hosted.host
     }
 
-    /// What a command did in the block of `slot`.
-    pub(super) fn result(&self, slot: Slot, which: WhichCommand) -> Option<Event> {
-        let result = self.hosted.host.result(slot, &which)?;
-        Some(Event::Result { slot, which, result })
-    }
-
-    /// Events for commands that compute for long, or kill their process. Each look is also a sample for the
-    /// metrics.
-    pub(super) fn overtime(&mut self, system: &SystemState) -> Vec<Event> {
+    /// Asks the watchdog whether the host is stuck in a slot. Each look is also a sample for the metrics.
+    pub(super) fn watch(&mut self, system: &SystemState) -> Option<Event> {
         let now = Instant::now();
         if let Some(stuck) = self.watchdog.tick_withheld(now, system) {
-            return vec![stuck];
+            return Some(stuck);
         }
         self.give_held(AHEAD_MAX);
-        if self.in_host == 0 || now < self.overtime.next(now) {
-            return Vec::new();
+        if self.in_host == 0 || !self.watchdog.takes_turn(now) {
+            return None;
         }
         let computing = self.hosted.host.computing();
         self.runtime.metrics.commands.sample(computing.len(), self.hosted.host.contention());
-        let stuck = self.watchdog.look(&*self.hosted.host, &computing, &self.retired, system);
-        self.overtime.look(now, computing).into_iter().chain(stuck).collect()
+        self.watchdog.look(&*self.hosted.host, &computing, &self.retired, system)
     }
 
     pub(super) fn give(&mut self, work: HostWork) {
@@ -315,14 +303,14 @@ impl Execution {
             && !self.is_restoring
             && let Some(work) = self.held.pop_front()
         {
-            if let HostWork::Execute(slot, rules, configuration) = &work
-                && !self.watchdog.admit((slot, rules), *configuration, &*self.hosted.host)
+            if let HostWork::Execute(slot, configuration) = &work
+                && !self.watchdog.admit(slot, *configuration, &*self.hosted.host)
             {
                 return self.held.push_front(work);
             }
             self.in_host += 1;
             let given = match work {
-                HostWork::Execute(slot, rules, _) => {
+                HostWork::Execute(slot, _) => {
                     let counters = &self.runtime.metrics.counters;
                     counters.slots_given.one();
                     counters.slots_filled.add(slot.fill.into());
@@ -335,10 +323,10 @@ impl Execution {
                             since: Instant::now(),
                         });
                     }
-                    if rules.is_replay {
+                    if slot.rules.is_replay {
                         self.runtime.metrics.commands.note_replay(slot.slot);
                     }
-                    self.hosted.host.execute_under(slot, rules)
+                    self.hosted.host.execute(slot)
                 }
                 HostWork::Checkpoint(slot, strategy) => self.hosted.host.checkpoint(slot, strategy),
             };

@@ -2,8 +2,8 @@
 //! The file contains the slot of that state. Another program may continue from there, because it has to
 //! execute no command again.
 //!
-//! The file holds only for the store as the replica left it. A program of an earlier release ignores the file
-//! and writes to the store, and a store may be restored from a backup. The stamp of the store reveals both.
+//! The file holds only for the store as the replica left it. The replica may write to the store again, and a
+//! store may be restored from a backup. The stamp of the store reveals both.
 
 use std::path::Path;
 
@@ -60,7 +60,7 @@ mod tests {
             assert_eq!(finished(dir.path()), Some(Slot(512)));
         };
         is_left();
-        // A program of an earlier release leaves the file and the length of the log as they are.
+        // A later write leaves the file and the length of the log as they are.
         let written = fs::metadata(&log).unwrap().modified().unwrap();
         let mut file = File::options().write(true).open(&log).unwrap();
         while fs::metadata(&log).unwrap().modified().unwrap() == written {

@@ -112,8 +112,8 @@ fn sink(results: Results, forwarded: Forwarded, progress: Arc<Progress>) -> Even
 /// The report of a host as an event of the replica.
 pub(crate) fn event_of(event: HostEvent) -> Event {
     match event {
-        HostEvent::Executed { slot, outcomes, late, results } => {
-            Event::Executed { slot, outcomes, late, results, end: None }
+        HostEvent::Executed { slot, outcomes, late, results, words } => {
+            Event::Executed { slot, outcomes, late, results, words, end: None }
         }
         HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
         HostEvent::CheckpointFailed { slot, why } => {

@@ -89,7 +89,8 @@ fn fetch(issuer: &str, private_hosts: Option<&[String]>) -> Result<Vec<ProviderK
     let client = Outbound::new(guard, LIMITS);
     let url = discover(issuer, |url| client.get(url))?;
     let jwks = client.get(&url).map_err(|failure| format!("{url}: {failure}"))?;
-    ProviderKey::all_in(&jwks).map_err(|why| format!("{url}: {why}"))
+    let jwks = smr_text::decode(&jwks).map_err(|why| format!("{url}: {why}"))?;
+    ProviderKey::all_in(jwks.as_bytes()).map_err(|why| format!("{url}: {why}"))
 }
 
 /// The URL of the keys.

@@ -11,22 +11,19 @@ use std::time::Duration;
 use smr_app::host::processes::Wanted;
 use smr_app::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
 use smr_app::{AnyHost, HostCommand};
-use smr_replica::config::ENDLESS_MS;
+use smr_replica::Config;
 use smr_replica::sessions::Key;
-use smr_replica::{Config, Version};
 use tokio::time::Instant;
 use tracing::warn;
 
 use self::crash_mark::CrashMark;
 use self::ended::Ended;
 use self::threads::Threads;
+use super::watchdog::read_limit;
 use crate::runtime::Runtime;
 
 /// Time for which a look at the memory holds.
 const ROOM_AGE_MAX: Duration = Duration::from_secs(10);
-
-/// The limit of a read in Rust, in a service whose commands have none as a whole.
-const UNSTATED_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) struct Readers {
     runtime: Arc<Runtime>,
@@ -84,8 +81,7 @@ impl Readers {
 
     pub(super) fn tick(&mut self, host: &dyn AnyHost, config: &Config, now: Instant) {
         self.configure(host, config);
-        let has_no_limit = config.command_ms == 0 && self.runtime.genesis.version() < Version::V0_4_0;
-        self.threads.give_up(now, if has_no_limit { UNSTATED_LIMIT } else { read_limit(config) });
+        self.threads.give_up(now, read_limit(config));
         if self.threads.are_idle() {
             self.mark.clear(now);
         }
@@ -116,9 +112,4 @@ impl Readers {
             processes.configure(Wanted { count, has_room, read_limit: read_limit(config) });
         }
     }
-}
-
-/// Twice the time of a command, because the time of a read includes its waits for a core.
-fn read_limit(config: &Config) -> Duration {
-    2 * Duration::from_millis(config.command_ms.max(ENDLESS_MS))
 }

@@ -1,4 +1,5 @@
-//! Reports a tentative slot that the host does not finish, as [`Event::Stuck`].
+//! Decides that a command hangs. It reports a tentative slot that the host does not finish, as
+//! [`Event::Stuck`], and sets the time of a read. Built-in applications have no tentative slots.
 //!
 //! ```text
 //!   samples of the commands, less the time without a core --> Hang
@@ -17,11 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_app::host::tentative::{Root, SlotMode};
-use smr_app::{AnyHost, Computing, SlotRules, SlotWork};
+use smr_app::{AnyHost, Computing, SlotWork};
 use smr_os::process;
+use smr_replica::config::ENDLESS_MS;
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
 use smr_replica::system::SystemState;
-use smr_replica::{Event, Genesis};
+use smr_replica::{Config, Event, Genesis};
 use smr_wire::{ConfigurationNumber, Slot};
 use tokio::time::Instant;
 use tracing::warn;
@@ -31,9 +33,12 @@ use super::retired::Retired;
 use crate::runtime::Runtime;
 use core_time::CoreTime;
 use exits::Attempt;
-use hangs::{Hangs, Limit, Sample};
+use hangs::{Hangs, Sample};
 use progress::Given;
 pub(super) use progress::Progress;
+
+/// Time between two looks at the threads that execute commands.
+const PERIOD: Duration = Duration::from_millis(100);
 
 /// Most time that counts between two looks. The machine may have slept.
 const PASSED_MAX: Duration = Duration::from_millis(200);
@@ -50,6 +55,7 @@ pub(super) struct Watchdog {
     withheld: Option<Withheld>,
     /// The last slot that was reported as stuck.
     reported: Option<Slot>,
+    next_turn: Instant,
 }
 
 /// A slot in the same processes of the application. A new process begins the commands again.
@@ -73,7 +79,14 @@ struct Withheld {
 impl Watchdog {
     pub(super) fn new(runtime: &Runtime) -> Watchdog {
         let progress = Arc::new(Progress::open(&runtime.addresses.dir, runtime.metrics.commands.clone()));
-        Watchdog { genesis: runtime.genesis.clone(), progress, watched: None, withheld: None, reported: None }
+        Watchdog {
+            genesis: runtime.genesis.clone(),
+            progress,
+            watched: None,
+            withheld: None,
+            reported: None,
+            next_turn: Instant::now(),
+        }
     }
 
     /// Each host reports to it.
@@ -88,11 +101,11 @@ impl Watchdog {
     /// Whether the host gets this slot now.
     pub(super) fn admit(
         &mut self,
-        (work, rules): (&SlotWork, &SlotRules),
+        work: &SlotWork,
         configuration: ConfigurationNumber,
         host: &dyn AnyHost,
     ) -> bool {
-        if rules.supervision.mode != SlotMode::Tentative {
+        if work.rules.supervision.mode != SlotMode::Tentative {
             return true;
         }
         let (slot, attempt) = (work.slot, host.process().is_none().then(|| Attempt::of(work, configuration)));
@@ -105,7 +118,7 @@ impl Watchdog {
         self.withheld = None;
         self.progress.give(Given {
             slot,
-            is_migration: rules.begins_release || rules.reverses.is_some(),
+            is_migration: work.rules.begins_release || work.rules.reverses.is_some(),
             attempt,
         });
         true
@@ -142,6 +155,15 @@ impl Watchdog {
         }
     }
 
+    /// Whether a look is due. If so, the next one is due a period later.
+    pub(super) fn takes_turn(&mut self, now: Instant) -> bool {
+        let is_due = now >= self.next_turn;
+        if is_due {
+            self.next_turn = now + PERIOD;
+        }
+        is_due
+    }
+
     /// Takes a sample of the slot that `host` executes.
     pub(super) fn look(
         &mut self,
@@ -174,8 +196,8 @@ impl Watchdog {
             own.filter_map(|command| Some((command.clone(), host.root_of(&command.place)?))).collect();
         let sample = Sample { computing, ended: self.progress.commands_ended() };
         let passed = watched.passed(now, sample.computing.len(), retired);
-        let command_ms = system.configurations.current().config(&self.genesis).command_ms;
-        let roots = watched.hangs.step(sample, passed, Limit::of(command_ms, self.genesis.version()))?;
+        let limit = command_limit(&system.configurations.current().config(&self.genesis));
+        let roots = watched.hangs.step(sample, passed, limit)?;
         Some(self.report(slot, Mistake::Hang, roots))
     }
 
@@ -192,6 +214,21 @@ impl Watchdog {
         let suspects = roots.into_iter().map(|root| Suspect { root, entries: Vec::new() }).collect();
         Event::Stuck { slot, observed: Observed { mistake, suspects } }
     }
+}
+
+/// The time of a command, with all its operations.
+fn command_limit(config: &Config) -> Duration {
+    Duration::from_millis(if config.command_ms == 0 { ENDLESS_MS } else { config.command_ms })
+}
+
+/// The time of a command where its waits for a core count too: never less than the default.
+pub(crate) fn wall_clock_limit(config: &Config) -> Duration {
+    command_limit(config).max(Duration::from_millis(ENDLESS_MS))
+}
+
+/// Twice the time of a command, because reads compete with the log for the cores.
+pub(super) fn read_limit(config: &Config) -> Duration {
+    2 * wall_clock_limit(config)
 }
 
 /// A replica that stops in order was not killed by its slot.

@@ -1,6 +1,6 @@
 use smr_crypto::dkg::DecryptionKey;
 use smr_os::files::{Secrecy, write_atomically};
-use smr_replica::{FirstConfiguration, Member, Version};
+use smr_replica::{FirstConfiguration, Member};
 use smr_wire_fuzz::{Dice, runs, text};
 
 use super::*;
@@ -17,20 +17,17 @@ fn genesis() -> Genesis {
         incarnation: PublicKey([number; 32]),
         address: "127.0.0.1:1".to_owned(),
     };
-    Genesis::new(
-        FirstConfiguration {
-            name: "test".to_owned(),
-            application: "kv".to_owned(),
-            protocol: smr_consensus::ProtocolName::Minbft,
-            faults: 1,
-            members: (0..3).map(member).collect(),
-            administrator: PublicKey([9; 32]),
-            durable: false,
-            scheduling: smr_replica::Scheduling::sequential(),
-            config: smr_replica::Config::default(),
-        },
-        Version::LATEST,
-    )
+    Genesis::new(FirstConfiguration {
+        name: "test".to_owned(),
+        application: "kv".to_owned(),
+        protocol: smr_consensus::ProtocolName::Minbft,
+        faults: 1,
+        members: (0..3).map(member).collect(),
+        administrator: PublicKey([9; 32]),
+        durable: false,
+        scheduling: smr_replica::Scheduling::sequential(),
+        config: smr_replica::Config::default(),
+    })
 }
 
 #[test]
@@ -56,10 +53,7 @@ fn a_replica_counts_only_on_cores_that_a_tpm_has_certified_each() {
     assert!(matches!(checked(&larger, &genesis()), Err(BadBoots::Forged { replica: ReplicaId(2) })));
     let mut other = FirstConfiguration::clone(&genesis());
     other.members[0].incarnation = PublicKey([7; 32]);
-    assert!(matches!(
-        checked(&boots, &Genesis::new(other, Version::LATEST)),
-        Err(BadBoots::Forged { replica: ReplicaId(0) })
-    ));
+    assert!(matches!(checked(&boots, &Genesis::new(other)), Err(BadBoots::Forged { replica: ReplicaId(0) })));
     write_atomically(&dir.path().join(BOOTS_FILE), b"[{}]", Secrecy::Public).unwrap();
     assert!(matches!(check(dir.path(), &genesis()), Err(BadBoots::File(FileError::Malformed { .. }))));
 }

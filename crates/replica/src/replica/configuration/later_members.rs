@@ -108,7 +108,7 @@ impl Replica {
     fn is_at_a_loss(&self) -> bool {
         let decided = self.engine.status().decided;
         let starves = self.transition.starved == Some(self.system.slot);
-        let waits = starves || self.cases.are_urgent() || self.confirming.awaits_others();
+        let waits = starves || self.confirming.awaits_others();
         decided <= self.executed || (waits && decided == self.system.slot)
     }
 

@@ -7,17 +7,16 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::WhichCommand;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Barrier, EngineEvent, Protocol, Record};
+use smr_crypto::Digest;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use super::{Confirming, Fate};
-use crate::interface::effect::{Effect, Observation};
+use crate::interface::effect::Observation;
 use crate::interface::message::PeerMessage;
 use crate::interface::status::Flaw;
 use crate::replica::Replica;
-use crate::state::system::SystemCommand;
 use crate::witness::{Difference, DifferenceKind};
 
 /// Time after which a replica that has found no state reports that it waits for the operator, in ms.
@@ -44,13 +43,6 @@ impl Confirming {
         (outvoted.is_replay || outvoted.waited_ms >= UNREPAIRED_MS).then_some(&outvoted.difference)
     }
 
-    /// Handles the host's answer on the command that differs.
-    pub(in crate::replica) fn name_difference(&mut self, slot: Slot, word: &str) {
-        if let Some(outvoted) = self.outvoted.as_mut().filter(|it| it.difference.slot == slot) {
-            word.clone_into(&mut outvoted.difference.command);
-        }
-    }
-
     /// Compares the own results with the confirmed ones. Returns the first that differs, or does not come.
     fn verify(&mut self) -> Option<Difference> {
         for (&slot, pending) in self.pending.range(self.verified.next()..) {
@@ -72,15 +64,15 @@ impl Confirming {
 impl Replica {
     pub(super) fn verify_results(&mut self) {
         // A replay has no time limit, so a command that seemed endless may finish after all.
-        let Some(difference) = self.confirming.verify() else { return self.confirming.outvoted = None };
+        let Some(mut difference) = self.confirming.verify() else { return self.confirming.outvoted = None };
         let Difference { slot, kind, .. } = difference;
         let known =
             self.confirming.outvoted.as_ref().map(|known| (known.difference.slot, known.difference.kind));
         if known == Some((slot, kind)) {
             return;
         }
-        if let Some(index) = self.first_changed(slot) {
-            self.effects.push(Effect::Result { slot, which: WhichCommand::Nth(index) });
+        if let Some(word) = self.first_changed(slot) {
+            word.clone_into(&mut difference.command);
         }
         let is_replay = self.offline.is_some() || slot <= self.replaying.witness.last();
         self.report(if is_replay { Observation::ReplayDiffers(slot) } else { Observation::Outvoted(slot) });
@@ -90,11 +82,11 @@ impl Replica {
         self.send_away();
     }
 
-    /// The first command of `slot` whose result is not the one that this replica has stored.
-    fn first_changed(&self, slot: Slot) -> Option<usize> {
+    /// The word of the first command of `slot` whose result is not the one that this replica has stored.
+    fn first_changed(&self, slot: Slot) -> Option<&String> {
         let stored = self.replaying.witness.commands(slot, &self.executing.get(&slot)?.history)?;
-        let own = &self.confirming.pending.get(&slot)?.report.as_ref()?.results;
-        own.iter().zip(stored).position(|(own, stored)| own != stored)
+        let own = &self.confirming.pending.get(&slot)?.report.as_ref()?;
+        own.words.get(own.results.iter().zip(stored).position(|(own, stored)| own != stored)?)
     }
 
     /// Asks for a checkpoint above the difference, and helps to certify it.
@@ -104,10 +96,9 @@ impl Replica {
         let first = outvoted.difference.slot;
         // Peers answer it with their stable checkpoint.
         self.broadcast(PeerMessage::HistoryQuery { first, digests: Vec::new() });
-        let is_coming = self.draining.is_some() || self.system.confirmation.is_checkpoint_due();
-        if !is_coming && self.system.confirmation.may_repair(self.local.me, self.clock.max(self.system.time))
-        {
-            self.offer_system(&SystemCommand::Repair { last: self.system.size.slot() });
+        // Otherwise the last checkpoint has the confirmed slot already.
+        if self.system.confirmation.confirmed() != Digest::default() {
+            self.ask_for_repair();
         }
         // The slot of a restart certificate follows the decided ones.
         let ordering = self.engine.status();
@@ -183,7 +174,8 @@ impl Replica {
         self.confirming.accepted = self.engine.status().decided;
         let pending = self.confirming.pending.get(&slot).filter(|pending| pending.result.is_none());
         if let Some(stuck) = pending.and_then(|pending| pending.stuck.as_ref()) {
-            self.cases.stop(slot, stuck.suspects.iter().map(|suspect| suspect.root.place.clone()));
+            let places = stuck.suspects.iter().map(|suspect| suspect.root.place.clone());
+            self.confirming.stops.entry(slot).or_default().extend(places);
             self.execute_again();
         }
     }

@@ -10,8 +10,9 @@ use smr_wire::{ReplicaId, Slot};
 
 use crate::interface::message::{HASHES_MAX, PeerMessage, SlotResult};
 use crate::replica::Replica;
-use crate::state::confirmation::{Confirm, Confirmation, Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
-use crate::state::settling::Entry;
+use crate::state::confirmation::{
+    Confirm, Confirmation, Doubt, Entry, Mistake, Observed, SUSPECTS_MAX, Suspect,
+};
 use crate::state::system::SystemCommand;
 
 /// Most slots beyond the admitted ones whose results are kept. Peers repeat the others.

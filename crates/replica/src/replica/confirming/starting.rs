@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use smr_app::host::tentative::{SlotMode, Supervision};
-use smr_app::{Deadlines, HostCommand, Rulings, SlotRules, SlotWork};
+use smr_app::{HostCommand, SlotWork};
 use smr_wire::Slot;
 
 use crate::replica::Replica;
@@ -15,7 +15,6 @@ use crate::state::system::SystemCommand;
 /// A slot on its way to the host.
 pub(in crate::replica) struct Admitted {
     pub(in crate::replica) work: SlotWork,
-    pub(in crate::replica) rules: SlotRules,
     pub(in crate::replica) members: Vec<Member>,
     pub(in crate::replica) stops: Vec<Stop>,
 }
@@ -65,19 +64,19 @@ impl Replica {
         slot.members.extend(carried.map(|key| member(key, MemberState::Carried)).chain(others));
 
         slot.work.timers |= !started.changes.is_empty();
-        slot.rules.timers.changes.clone_from(&started.changes);
-        slot.work.rulings.stops.extend(started.stops.iter().map(|stop| stop.place.clone()));
+        slot.work.rules.timers.changes.clone_from(&started.changes);
+        slot.work.rules.stops.extend(started.stops.iter().map(|stop| stop.place.clone()));
         slot.stops.clone_from(&started.stops);
-        slot.rules.supervision.paused = self.system.confirmation.quarantines.paused(now).collect();
-        slot.rules.supervision.mode = self.mode_of(&started);
+        slot.work.rules.supervision.paused = self.system.confirmation.quarantines.paused(now).collect();
+        slot.work.rules.supervision.mode = self.mode_of(&started);
         if self.system.confirmation.carried().any(|work| !matches!(work, Work::Reversal(_))) {
             self.note_tasks(slot.work.slot.next());
-        } else if !started.is_empty() && slot.rules.reverses.is_none() {
+        } else if !started.is_empty() && slot.work.rules.reverses.is_none() {
             self.note_tasks(slot.work.slot);
         }
-        match slot.rules.supervision.mode {
+        match slot.work.rules.supervision.mode {
             SlotMode::Tentative => self.system.confirmation.open(slot.work.slot, started),
-            SlotMode::Idle => make_idle(&mut slot.work, &mut slot.rules),
+            SlotMode::Idle => make_idle(&mut slot.work),
             _ => {}
         }
     }
@@ -89,20 +88,21 @@ impl Replica {
     }
 
     /// Moves the slot's work into the queue. Returns the keys of its commands.
-    fn enqueue(&mut self, Admitted { work, rules, members, .. }: &mut Admitted) -> BTreeSet<Key> {
-        let confirmation = &mut self.system.confirmation;
+    fn enqueue(&mut self, Admitted { work, members, .. }: &mut Admitted) -> BTreeSet<Key> {
+        let (confirmation, rules) = (&mut self.system.confirmation, &mut work.rules);
         // The order stays in force until its checkpoint, so the log may contain it twice.
         let is_first = confirmation.is_idle() && !confirmation.is_checkpoint_due();
         if let Some(first) = rules.reverses.take().filter(|_| is_first) {
             confirmation.push(Work::Reversal(first.into()));
         }
         rules.timers.changes.drain(..).for_each(|change| confirmation.change_timers(change, work.time));
-        if let (true, Some(budget @ 1..)) = (std::mem::take(&mut work.timers), rules.timers.budget.replace(0))
+        if let (true, budget @ 1..) =
+            (std::mem::take(&mut work.timers), std::mem::take(&mut rules.timers.budget))
         {
             confirmation.push(Work::Timers { budget, parked: Vec::new() });
         }
-        let deadlines = work.rulings.deadlines.replace(Deadlines::new()).unwrap_or_default();
-        let readers = std::mem::take(&mut work.rulings.readers);
+        let deadlines = std::mem::take(&mut rules.deadlines);
+        let readers = std::mem::take(&mut rules.readers);
         (rules.over_limit, rules.begins_release) = (BTreeSet::new(), false);
         let mut keys = BTreeSet::new();
         let running = members.extract_if(.., |member| member.state.position().is_some());
@@ -122,21 +122,22 @@ impl Replica {
         keys
     }
 
-    fn start(&self, task: &Work, Admitted { work, rules, members, .. }: &mut Admitted) {
+    fn start(&self, task: &Work, Admitted { work, members, .. }: &mut Admitted) {
+        let rules = &mut work.rules;
         match task {
             Work::Command(Command { key, caller, bytes, deadline, is_reader }) => {
                 let index = work.commands.len();
                 let position = u32::try_from(index).expect("a slot has fewer commands");
                 let is_over_limit = !is_reader && self.system.size.exceeds(&self.config);
                 work.commands.push(HostCommand { caller: *caller, command: bytes.clone() });
-                work.rulings.deadlines.get_or_insert_default().extend(deadline.map(|time| (position, time)));
-                work.rulings.readers.extend(is_reader.then_some(position));
+                rules.deadlines.extend(deadline.map(|time| (position, time)));
+                rules.readers.extend(is_reader.then_some(position));
                 rules.over_limit.extend(is_over_limit.then_some(position));
                 let state = if is_over_limit { MemberState::RunningOverLimit } else { MemberState::Running };
                 members.push(member(*key, state(index)));
             }
             Work::Timers { budget, parked } => {
-                (work.timers, rules.timers.budget) = (true, Some(*budget));
+                (work.timers, rules.timers.budget) = (true, *budget);
                 rules.supervision.parked.clone_from(parked);
             }
             Work::Release => rules.begins_release = true,
@@ -189,9 +190,10 @@ impl Replica {
 }
 
 /// Removes all tasks from a slot.
-pub(super) fn make_idle(work: &mut SlotWork, rules: &mut SlotRules) {
+pub(super) fn make_idle(work: &mut SlotWork) {
+    let rules = &mut work.rules;
     (work.commands, work.timers) = (Vec::new(), false);
-    work.rulings = Rulings { deadlines: Some(Deadlines::new()), ..Rulings::default() };
+    (rules.stops, rules.deadlines, rules.readers) = Default::default();
     (rules.begins_release, rules.reverses, rules.timers.changes) = (false, None, Vec::new());
     let paused = std::mem::take(&mut rules.supervision.paused);
     rules.supervision = Supervision { mode: SlotMode::Idle, parked: Vec::new(), paused };

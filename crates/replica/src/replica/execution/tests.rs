@@ -10,7 +10,7 @@ use smr_wire::{Access, Command, RequestNumber, SessionId};
 
 use super::*;
 use crate::common::runtime::Runtime;
-use crate::common::{ADMINISTRATOR, genesis_at, key, secrets};
+use crate::common::{ADMINISTRATOR, genesis, key, secrets};
 use crate::interface::effect::{Effect, Event};
 use crate::orders::stage::Stage;
 use crate::orders::time::SetTime;
@@ -32,22 +32,25 @@ impl Runtime for Log {
     }
 
     fn carry_out(&mut self, effect: Effect) -> Option<Event> {
-        let Effect::Execute(SlotWork { slot, .. }, _) = effect else { return None };
-        Some(Event::Executed { slot, outcomes: vec![], late: vec![], results: vec![], end: None })
+        let Effect::Execute(SlotWork { slot, .. }) = effect else { return None };
+        Some(Event::Executed {
+            slot,
+            outcomes: vec![],
+            late: vec![],
+            results: vec![],
+            words: vec![],
+            end: None,
+        })
     }
 }
 
 impl Log {
-    fn at(version: Version) -> Log {
-        let (genesis, verifier) = (genesis_at(version, ProtocolName::Solo, 0), Arc::new(Verifier::new(8)));
+    fn new() -> Log {
+        let (genesis, verifier) = (genesis(ProtocolName::Solo, 0), Arc::new(Verifier::new(8)));
         let mut log =
             Log(Replica::new(Arc::new(genesis), ReplicaId(0), secrets(0), key(20).public(), verifier));
         log.handle(Event::Start);
         log
-    }
-
-    fn new() -> Log {
-        Log::at(Version::LATEST)
     }
 
     fn next(&self) -> Slot {
@@ -55,10 +58,9 @@ impl Log {
     }
 
     /// Admits the next slot, a millisecond later. Returns what the application gets for it.
-    fn admit(&mut self, entries: Vec<Entry>) -> (SlotWork, SlotRules) {
+    fn admit(&mut self, entries: Vec<Entry>) -> SlotWork {
         self.0.admit(self.next(), &Batch::new(self.0.system.time.plus_ms(1), entries));
-        let given =
-            |effect| if let Effect::Execute(work, rules) = effect { Some((work, rules)) } else { None };
+        let given = |effect| if let Effect::Execute(work) = effect { Some(work) } else { None };
         self.0.effects.drain(..).find_map(given).expect("the slot is executed at once")
     }
 
@@ -71,7 +73,7 @@ impl Log {
     }
 
     fn open(&mut self) -> SessionId {
-        let slot = self.admit(vec![self.request(Call::Open { nonce: 1, window: 8 })]).0.slot;
+        let slot = self.admit(vec![self.request(Call::Open { nonce: 1, window: 8 })]).slot;
         let Outcome::Opened(session) = self.0.executing[&slot].members[0].outcome() else {
             panic!("refused")
         };
@@ -89,12 +91,7 @@ impl Log {
     /// An entry that lets timers run.
     fn credit(&self) -> Entry {
         let end = self.0.system.slot;
-        let has_credits = self.0.system.version >= Version::V0_4_0;
-        self.system(&if has_credits {
-            SystemCommand::TimerCredit { end, total: end.0 + 1 }
-        } else {
-            SystemCommand::Timers { end }
-        })
+        self.system(&SystemCommand::TimerCredit { end, total: end.0 + 1 })
     }
 
     fn end_configuration(&mut self) -> Barrier {
@@ -127,19 +124,12 @@ impl Log {
     }
 
     /// Ends a slot whose commands have these outcomes. Returns the outcomes in its block.
-    fn end(
-        &mut self,
-        version: Version,
-        members: &[(u64, MemberState)],
-        report: Report,
-        stops: &[Stop],
-    ) -> Vec<Outcome> {
+    fn end(&mut self, members: &[(u64, MemberState)], report: Report, stops: &[Stop]) -> Vec<Outcome> {
         let members = members.iter().cloned().map(|(number, state)| {
             let (client, about) = command_key(number);
             Member { client, about, state, ran: None }
         });
-        let ended =
-            self.0.end_members(self.next(), version, members.collect(), report.outcomes, report.late, stops);
+        let ended = self.0.end_members(self.next(), members.collect(), report.outcomes, report.late, stops);
         ended.iter().map(|member| member.outcome().clone()).collect()
     }
 }
@@ -149,55 +139,51 @@ fn command_key(number: u64) -> Key {
 }
 
 #[test]
-fn a_call_in_the_log_has_no_effect_before_its_version() {
-    for (version, is_known) in [(Version::V0_1_0, false), (Version::V0_2_0, true), (Version::V0_3_0, true)] {
-        let mut log = Log::at(version);
-        let session = log.open();
-        let (work, _) = log.admit(vec![log.command(session, 1)]);
-        assert_eq!(
-            (work.commands.len(), work.rulings.deadlines.is_some()),
-            (usize::from(is_known), is_known)
-        );
-        assert_eq!(log.0.executing[&work.slot].members.len(), usize::from(is_known), "replies");
-        assert_eq!(log.0.system.commands, u64::from(version >= Version::V0_3_0));
-        log.admit(vec![log.request(Call::Close { session })]);
-        assert_eq!(log.0.system.sessions.is_empty(), is_known);
-    }
+fn the_log_counts_a_command_and_closes_its_session() {
+    let mut log = Log::new();
+    let session = log.open();
+    let work = log.admit(vec![log.command(session, 1)]);
+    assert_eq!((work.commands.len(), work.rules.deadlines.len(), log.0.system.commands), (1, 1, 1));
+    assert_eq!(log.0.executing[&work.slot].members.len(), 1, "replies");
+    log.admit(vec![log.request(Call::Close { session })]);
+    assert!(log.0.system.sessions.is_empty());
+}
+
+#[test]
+fn an_entry_of_an_unknown_kind_has_no_effect() {
+    let mut log = Log::new();
+    let entries = Vec::from([2_u8, 6, 7, 17].map(|kind| log.system(&(kind, log.0.system.slot))));
+    assert!(!has_commands(&Batch::new(Timestamp(1), entries.clone())));
+    assert!(!log.admit(entries).timers && log.0.draining.is_none());
 }
 
 #[test]
 fn no_request_and_no_timer_runs_in_a_reserved_or_void_slot() {
-    for version in [Version::V0_3_0, Version::V0_4_0] {
-        for is_void in [false, true] {
-            let mut log = Log::at(version);
-            let session = log.open();
-            let (work, _) = log.admit(vec![log.command(session, 1), log.credit()]);
-            assert_eq!((work.commands.len(), work.timers), (1, true));
-            if is_void {
-                log.0.offline =
-                    Some(Offline { last: log.next(), void_from: log.next(), accepts_changes: false });
-            } else {
-                log.0.system.slot = log.end_configuration().requests;
-            }
-            let (work, _) = log.admit(vec![log.command(session, 2), log.credit()]);
-            assert_eq!((work.commands.len(), work.timers), (0, false));
+    for is_void in [false, true] {
+        let mut log = Log::new();
+        let session = log.open();
+        let work = log.admit(vec![log.command(session, 1), log.credit()]);
+        assert_eq!((work.commands.len(), work.timers), (1, true));
+        if is_void {
+            log.0.offline = Some(Offline { last: log.next(), void_from: log.next(), accepts_changes: false });
+        } else {
+            log.0.system.slot = log.end_configuration().requests;
         }
+        let work = log.admit(vec![log.command(session, 2), log.credit()]);
+        assert_eq!((work.commands.len(), work.timers), (0, false));
     }
 }
 
 #[test]
-fn timers_have_a_budget_from_release_0_4_0_on_and_run_upon_a_credit_or_an_order() {
-    let mut earlier = Log::at(Version::V0_3_0);
-    assert_eq!(earlier.admit(vec![earlier.credit()]).1.timers.budget, None);
-
-    let mut log = Log::at(Version::V0_4_0);
-    let (work, rules) = log.admit(Vec::new());
-    assert_eq!((work.timers, rules.timers.budget, log.0.runs_timers()), (false, Some(0), false));
+fn timers_have_a_budget_and_run_upon_a_credit_or_an_order() {
+    let mut log = Log::new();
+    let work = log.admit(Vec::new());
+    assert_eq!((work.timers, work.rules.timers.budget, log.0.runs_timers()), (false, 0, false));
     log.admit(vec![log.credit()]);
     assert!(log.0.runs_timers());
     let change = TimerChange { action: TimerAction::Cancel, selection: TimerSelection::default() };
     let order = Order::from(TimerOrder::sign(&key(ADMINISTRATOR), log.0.genesis.service(), 1, change));
-    assert!(log.admit(vec![log.system(&order)]).0.timers);
+    assert!(log.admit(vec![log.system(&order)]).timers);
 }
 
 #[test]
@@ -237,11 +223,11 @@ fn the_slot_that_stages_a_program_counts_as_work_of_the_current_one() {
 #[test]
 fn the_end_of_a_configuration_fills_each_slot_and_takes_a_checkpoint_after_the_last_request() {
     let mut log = Log::new();
-    assert!(!log.admit(Vec::new()).0.fill);
+    assert!(!log.admit(Vec::new()).fill);
     let barrier = log.end_configuration();
     assert_eq!([barrier.requests, barrier.slot].map(|slot| log.0.is_last_with_room(slot)), [false, true]);
     log.0.system.slot = barrier.requests.minus(3);
-    assert!(log.admit(Vec::new()).0.fill);
+    assert!(log.admit(Vec::new()).fill);
     assert_eq!([log.checkpoints(), log.checkpoints()], [false, true]);
 }
 
@@ -277,7 +263,7 @@ fn a_command_that_the_host_does_not_allow_fails_with_the_reason_of_a_full_state(
     log.0.config.state_bytes_max = 1;
     log.0.system.size = StateSize::new(&log.0.system, 2);
     let session = log.open();
-    assert_eq!(log.admit(vec![log.command(session, 1)]).1.over_limit, [0].into());
+    assert_eq!(log.admit(vec![log.command(session, 1)]).rules.over_limit, [0].into());
 
     let faults = [CommandFault::ReadsOnly, CommandFault::ReadsOnly, CommandFault::Endless];
     let report =
@@ -287,8 +273,8 @@ fn a_command_that_the_host_does_not_allow_fails_with_the_reason_of_a_full_state(
         (2, MemberState::RunningOverLimit(1)),
         (3, MemberState::RunningOverLimit(2)),
     ];
-    let texts = [READS_ONLY.into(), STATE_FULL.into(), fault_text(CommandFault::Endless, Version::LATEST)];
-    assert_eq!(log.end(Version::LATEST, &members, report, &[]), texts.map(Outcome::Fault));
+    let texts = [READS_ONLY.into(), STATE_FULL.into(), fault_text(CommandFault::Endless)];
+    assert_eq!(log.end(&members, report, &[]), texts.map(Outcome::Fault));
 }
 
 #[test]
@@ -298,17 +284,14 @@ fn a_waiting_command_that_is_stopped_or_paused_fails_with_its_own_reason() {
         why: why.into(),
     };
     let stops = [stop(1, "of another command"), stop(0, "its own reason")];
-    let woken = |version, fault| {
+    let woken = |fault| {
         let mut log = Log::new();
         log.0.system.parked.park(Slot(1), 0, command_key(1));
         let late = vec![LateOutcome { slot: Slot(1), position: 0, outcome: CommandOutcome::Fault(fault) }];
-        log.end(version, &[], Report { late, ..Report::default() }, &stops).remove(0)
+        log.end(&[], Report { late, ..Report::default() }, &stops).remove(0)
     };
-    assert_eq!(woken(Version::V0_4_0, CommandFault::Endless), Outcome::Fault("its own reason".into()));
-    assert_eq!(woken(Version::V0_3_0, CommandFault::ReadsOnly), Outcome::Fault(READS_ONLY.into()));
-    assert!(
-        matches!(woken(Version::V0_4_0, CommandFault::ReadsOnly), Outcome::Fault(why) if why.starts_with(TRY_LATER))
-    );
+    assert_eq!(woken(CommandFault::Endless), Outcome::Fault("its own reason".into()));
+    assert!(matches!(woken(CommandFault::ReadsOnly), Outcome::Fault(why) if why.starts_with(TRY_LATER)));
 }
 
 #[test]
@@ -316,7 +299,7 @@ fn a_command_from_the_queue_no_longer_waits_when_it_has_run() {
     let mut log = Log::new();
     log.0.system.parked.carry(command_key(1));
     let report = Report { outcomes: vec![Some(CommandOutcome::Answer(vec![]))], ..Report::default() };
-    log.end(Version::LATEST, &[(1, MemberState::Running(0))], report, &[]);
+    log.end(&[(1, MemberState::Running(0))], report, &[]);
     assert!(!log.0.system.parked.contains(&command_key(1)));
 }
 
@@ -324,7 +307,7 @@ fn a_command_from_the_queue_no_longer_waits_when_it_has_run() {
 fn results_are_kept_for_a_comparison_only_if_slots_are_not_confirmed() {
     for confirm in [0, 1] {
         let mut log = Log::new();
-        let slot = log.admit(Vec::new()).0.slot;
+        let slot = log.admit(Vec::new()).slot;
         log.0.config.confirm = confirm;
         let before = format!("{:?}", log.0.comparing);
         log.0.end_slot(slot, Report::default());
@@ -333,12 +316,7 @@ fn results_are_kept_for_a_comparison_only_if_slots_are_not_confirmed() {
 }
 
 #[test]
-fn an_answer_can_stand_for_a_fault_from_release_0_3_0_on() {
+fn an_answer_can_stand_for_a_fault() {
     let raised = smr_app::declared::raised("KeyError").unwrap();
-    let outcome = |version| outcome_of(CommandOutcome::Answer(raised.clone()), version);
-    assert_eq!(outcome(Version::V0_2_0), Outcome::Answer(raised.clone()));
-    assert!(matches!(
-        [Version::V0_3_0, Version::V0_4_0].map(outcome),
-        [Outcome::Fault(_), Outcome::Fault(_)]
-    ));
+    assert!(matches!(outcome_of(CommandOutcome::Answer(raised)), Outcome::Fault(_)));
 }

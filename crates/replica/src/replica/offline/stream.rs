@@ -51,7 +51,7 @@ impl Replica {
         verifier: Arc<Verifier>,
         state: &Snapshot,
     ) -> Result<Replica, Unreadable> {
-        let (mut system, application) = state.read(&genesis)?;
+        let (mut system, application) = state.read()?;
         let checkpoint = Checkpoint { slot: system.slot, digest: state.digest() };
         let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
         let incarnation = secrets.identity.public();
@@ -109,7 +109,6 @@ impl Replica {
             let program = abridged(&self.running_program().program);
             self.replaying.witness.add(Results { slot, history: abridged(&history), program, commands });
         }
-        self.foresee(slot, &batch);
         self.decided.push_back((slot, batch));
     }
 
@@ -121,8 +120,7 @@ impl Replica {
         self.keeping.kept = (before, slot);
         self.admitted.retain(|(admitted, _)| *admitted > slot);
         self.replaying.witness.retract(Slot(0)..=slot);
-        self.release_up_to(slot);
-        (self.comparing, self.awaiting) = Default::default();
+        self.awaiting = Default::default();
     }
 
     /// Takes a checkpoint if the admitted `slot` is the last one. Later slots only decide on the open ones.

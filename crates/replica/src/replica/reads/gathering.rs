@@ -192,11 +192,7 @@ impl Replica {
         {
             let tree = tree(&signed.leaves);
             let statement = keys.read_statement(signed.slot, &tree.root(), tree.count());
-            if self.local.verifier.verify_certificate(&[Claim {
-                key,
-                statement,
-                signature: signed.signature,
-            }]) {
+            if self.local.verifier.verify_all(&[Claim { key, statement, signature: signed.signature }]) {
                 self.count_leaves(from, signed, &tree);
             } else {
                 self.on_reads_declined(from, &Vec::from_iter(tickets()));

@@ -29,7 +29,6 @@ use super::{Read, Round, keys_of, request_of};
 use crate::interface::effect::{Event, ReadSource};
 use crate::interface::message::{Incoming, PeerMessage};
 use crate::interface::reads::{Asked, Asker, COMMANDS_MAX, ReadBatch, ReadLeaves, Ticket, tree};
-use crate::parameters::version::Version;
 use crate::replica::Replica;
 use crate::state::sessions::Key;
 
@@ -98,7 +97,7 @@ impl Replica {
         let Event::Peer(Incoming::Peer(verified)) = &event else { return event };
         let PeerMessage::Reads(batch) = verified.message() else { return event };
         let (from, group) = (verified.sender(), &self.local.group);
-        if from == self.local.me || !group.contains(from) || self.system.version < Version::V0_4_0 {
+        if from == self.local.me || !group.contains(from) {
             return event;
         }
         let source = |(_, entry): &(u64, Entry)| match (batch.is_verified, self.reading.is_builtin) {

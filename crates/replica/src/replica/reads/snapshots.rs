@@ -140,7 +140,6 @@ impl Replica {
             end: self.confirming.confirmed_end().cloned(),
             time: self.executing.get(&slot.next()).map_or(self.system.time, |next| next.agreed_time),
             seed: Digest::of_value("SMRCLOUD-READ-SEED-V1", &(self.system.history, first)),
-            behaviour: self.system.version.behaviour(),
         };
         self.effects.push(Effect::ReadSnapshot { point, commands });
     }
@@ -224,7 +223,7 @@ impl Replica {
         }
         match outcome {
             Ok(outcome) if !self.is_silent() => {
-                self.answer_read(read.asker, key, slot, outcome_of(outcome, self.system.version));
+                self.answer_read(read.asker, key, slot, outcome_of(outcome));
             }
             Err(Abandoned::Hangs | Abandoned::Lingers) => {
                 self.fail_read(read.asker, key, slot, fault(Mistake::Hang, &[]));

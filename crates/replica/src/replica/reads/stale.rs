@@ -11,7 +11,6 @@ use smr_wire::frames::Accepts;
 use super::{Read, keys_of, request_of};
 use crate::interface::effect::{Effect, ReadSource};
 use crate::interface::reads::{Asker, is_stale_read};
-use crate::parameters::version::Version;
 use crate::replica::Replica;
 use crate::replies::waiting::ConnectionId;
 
@@ -35,8 +34,7 @@ impl Replica {
     }
 
     fn may_read_stale(&self) -> bool {
-        let is_offered =
-            self.is_believed() && self.reading.is_builtin && self.system.version >= Version::V0_4_0;
+        let is_offered = self.is_believed() && self.reading.is_builtin;
         is_offered && self.may_read() && self.executing.is_empty() && self.is_state_final()
     }
 }

@@ -10,7 +10,7 @@ use smr_consensus::Group;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
-use crate::state::settling::Entry;
+use super::Entry;
 
 /// Most suspects of a doubt, so that it fits into a system entry.
 pub const SUSPECTS_MAX: usize = 64;
@@ -170,7 +170,7 @@ fn shared<T: Ord>(lists: impl Iterator<Item = impl IntoIterator<Item = T>>, need
     counts.into_iter().filter(|(_, count)| *count >= needed).map(|(item, _)| item).collect()
 }
 
-/// Part of replicated faults, so a change needs a new version.
+/// Part of replicated faults, so a change needs a new [`crate::FORMAT`].
 impl fmt::Display for Mistake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -1,5 +1,5 @@
-//! Limits the checkpoints that outvoted replicas ask for. Such a request has no evidence, and each checkpoint
-//! delays all clients.
+//! Limits the checkpoints that replicas ask for to repair their state. Such a request has no evidence, and
+//! each checkpoint delays all clients.
 
 use std::collections::BTreeMap;
 

@@ -10,8 +10,7 @@ use smr_wire::client::TRY_LATER;
 
 use super::doubt::{Finding, Mistake, Observed, Suspect};
 use super::task::{Stop, Task, Work};
-use super::{Confirmation, Open};
-use crate::state::settling::{Entry, FaultKind, ProgramFault};
+use super::{Confirmation, Entry, FaultKind, Open, ProgramFault};
 
 /// Aborts without an observed mistake after which a task is refused.
 const ATTEMPTS_MAX: u8 = 3;

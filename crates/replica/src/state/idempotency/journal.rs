@@ -20,8 +20,7 @@ use super::{KEY_BYTES, Name};
 use crate::state::sections;
 use crate::state::sessions::bytes_of;
 
-/// Most records of a segment. The limit is no size, because replies may differ between replicas until the log
-/// corrects them. A larger value makes fewer sections, and a correction encodes more.
+/// Most records of a segment. A larger value makes fewer sections, and a purge encodes more at a time.
 const SEGMENT_RECORDS_MAX: usize = 4096;
 
 /// Records after which a batch of a purge ends. The event loop waits for it.
@@ -108,22 +107,6 @@ impl Journal {
             if let Some(index) = self.index.get_mut() {
                 index.remove(&segment);
             }
-        }
-    }
-
-    /// Replaces the outcome of a command that ended in slot `block`, if it has a record.
-    pub(super) fn correct(&mut self, block: Slot, about: CommandId, outcome: &Outcome) {
-        let first = self.segments.partition_point(|segment| segment.slot < block);
-        let slot = self.segments.get(first).map(|segment| segment.slot);
-        for segment in self.segments[first..].iter_mut().take_while(|segment| Some(segment.slot) == slot) {
-            let mut records = segment.records();
-            let Some(record) = records.iter_mut().find(|record| record.about == about) else { continue };
-            // No later purge visits this segment.
-            if record.outcome == Some(PURGED) {
-                return;
-            }
-            record.outcome = Some(outcome.clone());
-            return replace(segment, &records, self.index.get_mut());
         }
     }
 

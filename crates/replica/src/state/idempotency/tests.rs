@@ -15,10 +15,6 @@ fn answer(bytes: usize) -> Outcome {
     Outcome::Answer(vec![7; bytes])
 }
 
-fn copy(of: u64, outcome: Outcome) -> Resolution {
-    Resolution::Copy { of: id(of), outcome }
-}
-
 fn refused(why: &str) -> Resolution {
     Resolution::Refused(Outcome::Fault(why.into()))
 }
@@ -103,7 +99,7 @@ fn a_repeat_gets_the_outcome_and_another_command_a_refusal_also_after_a_checkpoi
     (1..).zip(&outcomes).for_each(|(key, outcome)| assert!(bench.runs(key, outcome)));
     for mut bench in [bench.clone(), bench.checkpoint(), bench] {
         for (key, outcome) in (1..).zip(&outcomes) {
-            assert_eq!(bench.repeat(key, "pay"), copy(key, outcome.clone()));
+            assert_eq!(bench.repeat(key, "pay"), Resolution::Copy(outcome.clone()));
             assert_eq!(bench.repeat(key, "other"), refused(KEY_REUSED));
         }
         bench.client = ClientId(PublicKey([2; 32]));
@@ -122,7 +118,10 @@ fn repeats_join_a_waiting_command_which_keeps_its_key_for_however_long() {
     assert_eq!(bench.repeat(1, "other"), refused(KEY_REUSED));
     let joined = bench.end(1, &answer(1));
     assert_eq!(joined.len(), JOINED_MAX);
-    assert_eq!(bench.keys.resolve(&joined[0], Finding::Attempt(id(1)), bench.now), copy(1, answer(1)));
+    assert_eq!(
+        bench.keys.resolve(&joined[0], Finding::Attempt(id(1)), bench.now),
+        Resolution::Copy(answer(1))
+    );
 }
 
 #[test]
@@ -134,8 +133,8 @@ fn a_command_that_did_not_run_frees_its_key_for_one_successor() {
         assert_eq!(bench.repeat(1, "other"), Resolution::Refused(freed(id(1))));
         bench.replaces = id(1);
         assert!(bench.runs(1, &answer(1)));
-        assert_eq!(bench.repeat(1, "pay"), copy(3, answer(1)));
-        assert_eq!(bench.checkpoint().repeat(1, "pay"), copy(3, answer(1)));
+        assert_eq!(bench.repeat(1, "pay"), Resolution::Copy(answer(1)));
+        assert_eq!(bench.checkpoint().repeat(1, "pay"), Resolution::Copy(answer(1)));
     }
 }
 
@@ -161,7 +160,7 @@ fn a_key_is_kept_for_its_time_and_can_then_be_used_again() {
     let mut unsealed = bench.clone();
     bench.checkpoint();
     (bench.now, unsealed.now) = (Timestamp(4 + KEPT_MS), Timestamp(5 + KEPT_MS));
-    assert_eq!(bench.repeat(1, "pay"), copy(1, answer(1)));
+    assert_eq!(bench.repeat(1, "pay"), Resolution::Copy(answer(1)));
     assert_eq!(unsealed.repeat(1, "pay"), Resolution::Refused(freed(id(1))));
     bench.now = unsealed.now;
     assert!(bench.runs(1, &answer(2)));
@@ -169,7 +168,7 @@ fn a_key_is_kept_for_its_time_and_can_then_be_used_again() {
         bench.now = now;
         assert_eq!(
             [bench.checkpoint().repeat(1, "pay"), bench.repeat(1, "pay")],
-            [0; 2].map(|_| copy(4, answer(2)))
+            [0; 2].map(|_| Resolution::Copy(answer(2)))
         );
     }
     assert_eq!(bench.keys.journal.usage().total(), KEY_BYTES + 2);
@@ -198,7 +197,7 @@ fn a_full_room_refuses_new_keys_evicts_none_and_leaves_room_for_other_clients() 
     assert_eq!([3, 2].map(|client| fill(&mut bench, client)), [8, 4]);
     let mut bench = bench.checkpoint();
     assert_eq!(bench.repeat(9, "pay"), refused(KEYS_FULL));
-    assert_eq!(bench.repeat(0, "pay"), copy(10, answer(0)));
+    assert_eq!(bench.repeat(0, "pay"), Resolution::Copy(answer(0)));
     assert_eq!(fill(&mut bench, 1), 2);
     bench.now = Timestamp(5 + KEPT_MS);
     assert_eq!(fill(&mut bench.checkpoint(), 1), 8);
@@ -210,24 +209,11 @@ fn a_large_reply_without_room_is_dropped_and_its_key_stays() {
     (1..).zip([6000, 6000, 256]).for_each(|(key, bytes)| assert!(bench.runs(key, &answer(bytes))));
     let mut bench = bench.checkpoint();
     let repeats = [1, 2, 3].map(|key| bench.repeat(key, "pay"));
-    assert_eq!(repeats, [copy(1, answer(6000)), copy(2, STALE), copy(3, answer(256))]);
+    assert_eq!(
+        repeats,
+        [Resolution::Copy(answer(6000)), Resolution::Copy(STALE), Resolution::Copy(answer(256))]
+    );
     assert_eq!(bench.repeat(4, "pay"), refused(KEYS_FULL), "the checkpoint has counted the replies");
-}
-
-#[test]
-fn a_correction_makes_replicas_equal_before_and_after_a_checkpoint() {
-    let corrected = |bytes, is_sealed| {
-        let mut bench = Bench::new();
-        (1..).zip([1, bytes, 1]).for_each(|(key, bytes)| assert!(bench.runs(key, &answer(bytes))));
-        if is_sealed {
-            bench.checkpoint();
-        }
-        bench.keys.correct(Slot(2), id(2), &answer(9));
-        bench.checkpoint();
-        assert_eq!([2, 3].map(|key| bench.repeat(key, "pay")), [copy(2, answer(9)), copy(3, answer(1))]);
-        bench.keys.sections()
-    };
-    assert_eq!([corrected(5, true), corrected(70_000, true)], [corrected(5, false), corrected(9, false)]);
 }
 
 #[test]

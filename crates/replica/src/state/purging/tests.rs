@@ -37,7 +37,7 @@ fn purged() -> [Outcome; 2] {
 impl Bench {
     fn new() -> Bench {
         let first = SystemState::new(&genesis(ProtocolName::Pbft, 1));
-        let mut state = SystemState { version: Version::LATEST, time: Timestamp(1), ..first };
+        let mut state = SystemState { time: Timestamp(1), ..first };
         let config = Config { erasure_ms: 3 * PERIOD_MS, ..Config::default() };
         state
             .sessions
@@ -63,7 +63,7 @@ impl Bench {
     fn repeat(&mut self, number: u64) -> [Outcome; 2] {
         let (state, (header, keyed)) = (&mut self.state, keyed(number));
         let finding = state.idempotency.find(CLIENT, &header, state.time, &self.config);
-        let Resolution::Copy { outcome, .. } = state.idempotency.resolve(&keyed, finding, state.time) else {
+        let Resolution::Copy(outcome) = state.idempotency.resolve(&keyed, finding, state.time) else {
             panic!("the key is free");
         };
         [state.sessions.outcome(SESSION, RequestNumber(number)), outcome]
@@ -91,7 +91,7 @@ fn an_order_drops_only_the_replies_that_no_client_repeats_any_more() {
     bench.call(1);
     bench.checkpoint_after(bench.config.session_owed_ms() - 1);
     assert_eq!((bench.repeat(2), bench.state.purging.scrubbed.order), ([secret(), secret()], 0));
-    (bench.state, _) = Snapshot::new(&bench.state, Vec::new()).read(&genesis(ProtocolName::Pbft, 1)).unwrap();
+    (bench.state, _) = Snapshot::new(&bench.state, Vec::new()).read().unwrap();
     bench.checkpoint_after(1);
     assert_eq!(bench.state.purging.scrubbed, Scrubbed { slot: Slot(3), order: 7, order_slot: Slot(3) });
     assert_eq!((bench.repeat(2), bench.admit(2)), (purged(), Verdict::Repeat));

@@ -1,72 +1,47 @@
-//! How snapshots contain the [`SystemState`]. There are two encodings: that of release 0.1.0, and that from
-//! release 0.2.0 on. A later version appends fields, and everything up to it stays.
+//! How snapshots contain the [`SystemState`]: [`FORMAT`], and then its fields.
 
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::SystemState;
-use crate::genesis::Genesis;
-use crate::parameters::version::Version;
-use crate::state::configuration::first_release::Voters;
-use crate::state::idempotency::IdempotencyKeys;
-use crate::state::resharing::ResharingState;
-use crate::state::sessions::Sessions;
-use crate::state::settling::Settling;
-use crate::state::state_size::StateSize;
+use crate::parameters::FORMAT;
 
-/// Without sessions, keys and logins; see [`Sessions::sections`] and [`IdempotencyKeys::sections`].
+/// Without sessions, keys and logins, which have sections of their own, and without the size, which follows
+/// from the chunks.
 impl BorshSerialize for SystemState {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
-        let SystemState { version, slot, time, history, results, ceremony, attempt, key, .. } = self;
-        (version, slot, time, history, results, ceremony, attempt, key).serialize(writer)?;
-        let SystemState { endpoints, parked, configurations, settling, programs, .. } = self;
-        (endpoints, parked).serialize(writer)?;
-        if *version < Version::V0_2_0 {
-            return Voters::of(configurations).serialize(writer);
-        }
-        let SystemState { resharing, rights, erasure, .. } = self;
-        (configurations, settling, programs, resharing, rights, erasure, &resharing.order_before)
+        (FORMAT, self.slot, self.time, self.history, self.results).serialize(writer)?;
+        (&self.ceremony, self.attempt, &self.key, &self.endpoints, &self.parked).serialize(writer)?;
+        (&self.configurations, &self.programs, &self.resharing, &self.rights, &self.erasure)
             .serialize(writer)?;
-        if *version >= Version::V0_3_0 {
-            (&settling.waits, self.commands).serialize(writer)?;
-        }
-        if *version >= Version::V0_4_0 {
-            (&self.timers, &self.confirmation, &self.adoption, &self.staging, &self.web, &self.purging)
-                .serialize(writer)?;
-            self.reply_keys.serialize(writer)?;
-        }
-        Ok(())
+        (self.commands, &self.timers, &self.confirmation, &self.adoption).serialize(writer)?;
+        (&self.staging, &self.web, &self.purging, &self.reply_keys).serialize(writer)
     }
 }
 
 impl SystemState {
-    /// Reads a state of the service with this genesis.
+    /// Reads what [`BorshSerialize`] has written.
     ///
     /// # Errors
-    /// The bytes are no such state, or have a version that this program does not follow.
-    pub fn read(mut bytes: &[u8], genesis: &Genesis) -> io::Result<SystemState> {
+    /// The bytes are no state, or one of another format.
+    pub fn read(mut bytes: &[u8]) -> Result<SystemState, Unreadable> {
         let bytes = &mut bytes;
-        let (version, slot, time, history, results, ceremony, attempt, key) = read(bytes)?;
-        Version::followed(version).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
-        let (endpoints, parked) = read(bytes)?;
-        let (configurations, (settling, programs, resharing, rights, erasure, order_before)) =
-            if version < Version::V0_2_0 {
-                (read::<Voters>(bytes)?.complete(genesis)?, Default::default())
-            } else {
-                read(bytes)?
-            };
-        let (mut settling, mut commands): (Settling, u64) = (settling, 0);
-        if version >= Version::V0_3_0 {
-            (settling.waits, commands) = read(bytes)?;
+        // The format stands first, so that it is found whatever else another one has changed.
+        let format = read(bytes)?;
+        if format != FORMAT {
+            return Err(Unreadable::Format(format));
         }
-        let (timers, confirmation, adoption, staging, web, purging, reply_keys) =
-            if version >= Version::V0_4_0 { read(bytes)? } else { Default::default() };
+        let (slot, time, history, results) = read(bytes)?;
+        let (ceremony, attempt, key, endpoints, parked) = read(bytes)?;
+        let (configurations, programs, resharing, rights, erasure) = read(bytes)?;
+        let (commands, timers, confirmation, adoption) = read(bytes)?;
+        let (staging, web, purging, reply_keys) = read(bytes)?;
         if !bytes.is_empty() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more fields than its version"));
+            return Err(Unreadable::Foreign("it has more fields than its format".to_owned()));
         }
+        let (sessions, idempotency, size) = Default::default();
         Ok(SystemState {
-            version,
             slot,
             time,
             history,
@@ -75,14 +50,13 @@ impl SystemState {
             attempt,
             key,
             endpoints,
-            sessions: Sessions::default(),
-            idempotency: IdempotencyKeys::default(),
-            size: StateSize::default(),
+            sessions,
+            idempotency,
+            size,
             parked,
             configurations,
-            settling,
             programs,
-            resharing: ResharingState { order_before, ..resharing },
+            resharing,
             rights,
             erasure,
             commands,
@@ -97,6 +71,22 @@ impl SystemState {
     }
 }
 
-fn read<T: BorshDeserialize>(bytes: &mut &[u8]) -> io::Result<T> {
-    T::deserialize(bytes)
+fn read<T: BorshDeserialize>(bytes: &mut &[u8]) -> Result<T, Unreadable> {
+    T::deserialize(bytes).map_err(|error| Unreadable::Foreign(error.to_string()))
+}
+
+/// Reason why this program cannot continue from a certified state.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Unreadable {
+    #[error("it has format {0}, and this program reads only format {FORMAT}")]
+    Format(u16),
+    /// It is no state, in words.
+    #[error("{0}")]
+    Foreign(String),
+}
+
+impl From<String> for Unreadable {
+    fn from(why: String) -> Unreadable {
+        Unreadable::Foreign(why)
+    }
 }

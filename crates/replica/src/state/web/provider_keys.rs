@@ -56,7 +56,7 @@ impl ProviderKey {
     /// # Errors
     /// The text is no key set, or has no or too many such keys.
     pub fn all_in(jwks: &[u8]) -> Result<Vec<ProviderKey>, String> {
-        let set = Object::parse(jwks.strip_prefix("\u{feff}".as_bytes()).unwrap_or(jwks));
+        let set = Object::parse(jwks);
         let Some(Value::List(all)) = set.as_ref().and_then(|set| set.get("keys")) else {
             return Err("it is no JSON object with a list `keys`".into());
         };

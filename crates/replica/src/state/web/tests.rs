@@ -5,9 +5,8 @@ use smr_consensus::ProtocolName;
 
 use super::logins::{USER_ENTRIES_MAX, USER_LOGINS_MAX};
 use super::*;
+use crate::common::genesis;
 use crate::common::provider::{ISSUER, claims, keys, policy, token};
-use crate::common::{genesis, genesis_at};
-use crate::parameters::version::Version;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemState;
 
@@ -139,12 +138,11 @@ fn a_revocation_a_restore_and_other_rules_end_logins_and_other_keys_do_not() {
 
 #[test]
 fn a_snapshot_has_the_logins_and_a_further_one_changes_one_page() {
-    let (mut service, genesis) =
-        (Service::new(keys(&[1])), genesis_at(Version::LATEST, ProtocolName::Pbft, 1));
+    let (mut service, genesis) = (Service::new(keys(&[1])), genesis(ProtocolName::Pbft, 1));
     (0..600).for_each(|number| service.sign_in(number, &number.to_string()).unwrap());
     service.web.logins.sign_out(&browser(7));
     let system = SystemState { web: service.web.clone(), ..SystemState::new(&genesis) };
-    let web = Snapshot::new(&system, Vec::new()).read(&genesis).unwrap().0.web;
+    let web = Snapshot::new(&system, Vec::new()).read().unwrap().0.web;
     let (before, mut read) = (web.logins.sections(), Service { web, ..service.clone() });
     assert_eq!([read.sign_in(600, "ann"), service.sign_in(600, "ann")], [Ok(()); 2]);
     assert!(read.web == service.web && read.user(7).is_none() && read.user(8).is_some());

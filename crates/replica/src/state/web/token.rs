@@ -1,7 +1,7 @@
 //! Reads and judges a JSON Web Token (RFC 7519), by the rules of OpenID Connect Core 1.0, section 3.1.3.7.
 //!
 //! The stored key decides the algorithm. Keys and addresses in the header (`jwk`, `jku`, `x5u`) are ignored.
-//! Verdicts and their texts are replicated behaviour, so a change needs a new version.
+//! Verdicts and their texts are replicated behaviour, so a change needs a new [`crate::FORMAT`].
 
 use std::collections::BTreeSet;
 

@@ -9,12 +9,12 @@ use std::io::{self, Seek};
 use std::process::ExitCode;
 
 use smr_admin::operations::brake::Resume;
-use smr_cloud::restore::{Backup, Build, HeldTimers, Purpose};
+use smr_cloud::restore::{Backup, Build, Purpose};
 use smr_crypto::Digest;
 use smr_offer::documents::{self, Submission};
 use smr_pack::Pack;
 use smr_plan::description::{DESCRIPTION_BYTES_MAX, Webhook, application_in, with_name};
-use smr_plan::{Application, Blueprint, Clients, StatedRules};
+use smr_plan::{Application, Blueprint, Clients};
 use ureq::http::Method;
 
 use super::super::restore::Restore;
@@ -120,7 +120,7 @@ impl At<'_> {
             ..Submission::default()
         };
         let plan = self
-            .planned(&mut submission)
+            .planned(&submission)
             .map_err(|why| if restore.to.is_none() { why.help(DESCRIBE_IT) } else { why })?;
         let purpose = purpose_for(&plan.name);
         let is_described = |webhook: &&Webhook| submission.description.contains(&webhook.url);
@@ -138,7 +138,7 @@ impl At<'_> {
         };
         submission.backup = Some(self.send(file)?);
         let restored = self.operate(&Method::PUT, &path(&plan.name, "")?, &Payload::of(&submission))?;
-        if purpose == Purpose::TakeOver && backup.held_state().1 != HeldTimers::Waiting(0) {
+        if purpose == Purpose::TakeOver && backup.held_state().1 > 0 {
             self.start_timers(&plan.name, &backup)?;
         }
         self.ready(restored)
@@ -161,8 +161,8 @@ fn purpose_at_offer(name: &str, original: &str) -> Purpose {
     if name == original { Purpose::TakeOver } else { Purpose::Copy }
 }
 
-/// The upload for the first `build` of a backup. The blueprint gets its command and its rules, which differ
-/// from the described ones after a rollback.
+/// The upload for the first `build` of a backup. The blueprint gets its command, which differs from the
+/// described one after a rollback.
 fn take_program(old: &mut Blueprint, build: Option<&Build>) -> Result<Option<File>, Trouble> {
     let missing = || Trouble::new("the backup does not contain its program").help(DESCRIBE_IT);
     if matches!(old.application, Application::Builtin(_)) {
@@ -174,8 +174,6 @@ fn take_program(old: &mut Blueprint, build: Option<&Build>) -> Result<Option<Fil
     }
     let pack = Pack::open(&path).map_err(Trouble::new)?;
     let (application, upload) = pack.to_upload().map_err(Trouble::new)?.ok_or_else(missing)?;
-    old.rules =
-        StatedRules { deterministic: Some(pack.rules.is_deterministic), strict: Some(pack.rules.is_strict) };
     old.application = application;
     Ok(Some(upload))
 }

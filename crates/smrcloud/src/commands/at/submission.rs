@@ -87,7 +87,7 @@ impl At<'_> {
         let submission = match name_of_service(argument) {
             Some(name) => {
                 let last: Submission = self.offer.get(&path(name, "/submission")?)?;
-                // For a restored copy, a server of release 0.3.0 names the original.
+                // The stored submission of a restored copy may name the original.
                 Submission { description: with_name(&last.description, name), ..last }
             }
             None => {
@@ -130,28 +130,19 @@ impl At<'_> {
         })
     }
 
-    /// A server of release 0.3.0 knows no `cost`, so the submission loses it there.
-    pub(super) fn planned(&self, submission: &mut Submission) -> Result<Plan, Trouble> {
-        let ask = |submission: &Submission| self.offer.post_harmless("plans", &Payload::of(submission));
-        match ask(submission) {
-            Err(why) if why.what().contains("unknown field `cost`") => {
-                self.output.warning("the server is too old to plan with the cost of the program");
-                submission.cost = None;
-                ask(submission)
-            }
-            plan => plan,
-        }
+    pub(super) fn planned(&self, submission: &Submission) -> Result<Plan, Trouble> {
+        self.offer.post_harmless("plans", &Payload::of(submission))
     }
 
     fn show_plan(&self, submission: &Submission, shows_reasons: bool) -> Result<ExitCode, Trouble> {
-        let plan = self.planned(&mut submission.clone())?;
+        let plan = self.planned(submission)?;
         self.output
             .result(&plan, |plan| words(if shows_reasons { &plan.details } else { &plan.summary }, plan))?;
         Ok(ExitCode::SUCCESS)
     }
 
     fn submit(&self, argument: &Path, mut submission: Submission) -> Result<ExitCode, Trouble> {
-        let plan = self.planned(&mut submission)?;
+        let plan = self.planned(&submission)?;
         self.output.progress(&format!("{}\n", words(&plan.summary, &plan)))?;
         if let Some(application) =
             name_of_service(argument).map_or_else(|| application_in(&submission.description), |_| None)

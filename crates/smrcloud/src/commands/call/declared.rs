@@ -7,7 +7,6 @@ use smr_commands::form::NO_SUCH_VERB;
 use smr_gateway::command_of;
 use smr_plan::Application;
 use smr_wire::client::{ERROR_PREFIX, is_error};
-use tokio::time::Instant;
 
 use crate::callee::Callee;
 
@@ -38,16 +37,7 @@ impl Marked {
     }
 
     /// The answer to `command`, or to the marked one if that fits better.
-    pub(super) async fn call(
-        &self,
-        client: &Client,
-        command: Vec<u8>,
-        until: Instant,
-    ) -> Result<Proven, Failure> {
-        let left = || until.saturating_duration_since(Instant::now());
-        if !client.follows_0_3(left()).await? {
-            return client.call_proven(command).await;
-        }
+    pub(super) async fn call(&self, client: &Client, command: Vec<u8>) -> Result<Proven, Failure> {
         match self {
             Marked::Words(marked) => match client.call_proven(marked.clone()).await? {
                 answer if reaches_no_handler(&answer.outcome) => client.call_proven(command).await,

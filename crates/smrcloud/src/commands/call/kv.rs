@@ -63,17 +63,13 @@ async fn ask_further(
         }
         ([verb, start, count], Err(fault @ Failure::Fault(_))) if verb == b"scan" => {
             let page = page(client, start, count).await.map_err(failed)?;
-            let page = page.ok_or_else(|| failed(fault).help(WITHOUT_PAGES))?;
+            let page = page.ok_or_else(|| failed(fault))?;
             let is_cut = page.outcome.ends_with(MORE);
             Ok(scanned(page, is_cut, count))
         }
         (_, answer) => answer.map(Answered::from).map_err(failed),
     }
 }
-
-/// Help for a scan whose reply is too long, if the service cannot return a part of it.
-const WITHOUT_PAGES: &str = "the service runs a program of an earlier release, which gives no part of a long answer: \
-    ask for fewer entries, or for a large one by `get`; `smrcloud up` of this release brings a program that does";
 
 /// The words of `text`. `None` if it contains anything else.
 fn words(text: &[u8]) -> Option<Vec<Vec<u8>>> {
@@ -93,7 +89,6 @@ async fn get(client: &Client, key: &[u8], certified: Proven) -> Result<Answered,
         Err(Failure::Fault(_)) => page(client, key, b"1").await?,
         line => Some(line?),
     };
-    // A program of an earlier release cannot return an entry that is too long for a reply.
     let Some(line) = line else { return Ok(certified.into()) };
     Ok(read(key, line))
 }
@@ -108,8 +103,7 @@ fn read(key: &[u8], line: Proven) -> Answered {
     Answered { certified: line, answer, found, next: None }
 }
 
-/// As many entries of a scan as fit into one reply. `None` if the service runs an earlier release without the
-/// command `page`.
+/// As many entries of a scan as fit into one reply. `None` if the service refuses the arguments.
 async fn page(client: &Client, start: &[u8], count: &[u8]) -> Result<Option<Proven>, Failure> {
     let command = format!("page {} {}", written(start), written(count));
     let page = client.call_proven(command.into_bytes()).await?;

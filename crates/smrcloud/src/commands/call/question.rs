@@ -14,7 +14,7 @@ pub(super) struct Named {
     pub(super) slot: Slot,
 }
 
-/// `None` if the service knows no envelopes, and so has executed nothing.
+/// `None` if the reply does not name the envelope.
 pub(super) async fn ask(
     client: &Client,
     descriptor: &Descriptor,
@@ -30,10 +30,6 @@ pub(super) async fn ask(
         let proof = exchange.proof(descriptor.service_key);
         Ok::<_, Failure>(proof.map(|proof| Named { answer: exchange.answer(), proof, slot }))
     };
-    // An earlier release would give the bytes to the application.
-    if !client.follows_0_3(left()).await? {
-        return Ok(None);
-    }
     if let Some(Marked::Words(words)) = marked {
         match send(words.clone()).await? {
             Some(Named { answer: Ok(reply), .. }) if reaches_no_handler(&reply) => {}

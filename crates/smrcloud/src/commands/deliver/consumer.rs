@@ -6,7 +6,7 @@ use smr_transport::outbound::Url;
 
 use crate::output::Trouble;
 
-/// Begins each such name. Alone, it is the name that all receivers share up to release 0.4.0.
+/// Begins each such name. Alone, it is the name of a stored consumer that any receiver may have used.
 const PREFIX: &str = "deliver";
 
 const DIGEST_BYTES: usize = 6;

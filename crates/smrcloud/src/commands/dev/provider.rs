@@ -157,7 +157,7 @@ fn document(value: &Value) -> Response<String> {
     response(StatusCode::OK, "application/json", value.to_string())
 }
 
-fn refusal(text: &str) -> Response<String> {
+pub(super) fn refusal(text: &str) -> Response<String> {
     response(StatusCode::BAD_REQUEST, "text/plain", text.to_owned())
 }
 

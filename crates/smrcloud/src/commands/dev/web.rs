@@ -3,19 +3,16 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use http_body_util::{BodyExt, Limited};
-use hyper::Request;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper::{Request, Response};
 use serde::{Deserialize, Serialize};
 use smr_cloud::{RecordStore, ServiceDir};
 use smr_crypto::IdentityKey;
 use smr_gateway::Callers;
 use smr_gateway::public::{self, Entrance, Limits, Sites};
+use smr_http::{Connection, Handler, Http1, Listener, Protocols, Task};
 use smr_node::identity::fresh_seed;
 use smr_os::files::{self, Secrecy};
 use smr_plan::Blueprint;
@@ -23,7 +20,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::provider::{CLIENT_ID, Provider};
+use super::provider::{CLIENT_ID, Provider, refusal};
 use crate::output::Trouble;
 
 /// In the directory of the service.
@@ -32,8 +29,12 @@ const URLS_FILE: &str = "dev-web.json";
 /// Of that file, and of a request to the provider.
 const BYTES_MAX: usize = 16 << 10;
 
-/// A failed `accept` would fail again at once while no file can be opened.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Of the provider. Further ones wait.
+const CONNECTIONS_MAX: usize = 256;
+
+/// A browser sends the provider the cookies of all other servers on `localhost`.
+const PROTOCOLS: Protocols =
+    Protocols::Http1(Http1 { head_bytes_max: 400 << 10, head_timeout: None, keep_alive: true });
 
 pub(super) struct DevWeb {
     /// As `--listen` states it.
@@ -142,25 +143,20 @@ fn site(service: &ServiceDir) -> Result<Option<public::Service>, Trouble> {
 
 /// Its form signs in as any user with any role, so it is closed to the same callers as the gateway.
 async fn serve_provider(listener: TcpListener, callers: Callers, provider: watch::Receiver<Provider>) {
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) if callers.admits(&stream) => {
-                drop(tokio::spawn(converse(stream, provider.clone())));
-            }
-            Ok(_) => {}
-            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
-        }
-    }
+    let admit = |stream: TcpStream, _| {
+        let provider = provider.clone();
+        let handler = Handler::new(move |request| answer(request, provider.borrow().clone()));
+        callers
+            .admits(&stream)
+            .then(|| Box::pin(Connection::new(Box::new(stream), PROTOCOLS, handler)) as Task)
+    };
+    Listener::new(listener, CONNECTIONS_MAX).run(admit).await;
 }
 
-async fn converse(stream: TcpStream, provider: watch::Receiver<Provider>) -> hyper::Result<()> {
-    let answer = move |request: Request<Incoming>| {
-        let ((head, body), provider) = (request.into_parts(), provider.borrow().clone());
-        async move {
-            let body =
-                Limited::new(body, BYTES_MAX).collect().await.map_err(std::io::Error::other)?.to_bytes();
-            std::io::Result::Ok(provider.answer(&Request::from_parts(head, body.to_vec()), smr_node::clock()))
-        }
-    };
-    http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(answer)).await
+async fn answer(request: Request<Incoming>, provider: Provider) -> Response<String> {
+    let (head, body) = request.into_parts();
+    match Limited::new(body, BYTES_MAX).collect().await {
+        Ok(body) => provider.answer(&Request::from_parts(head, body.to_bytes().to_vec()), smr_node::clock()),
+        Err(error) => refusal(&format!("cannot read the body: {error}")),
+    }
 }

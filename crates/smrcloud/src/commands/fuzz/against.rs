@@ -58,7 +58,7 @@ fn trouble(name: &str, error: &CompareError) -> Trouble {
         CompareError::NotCompared(NotCompared::Outdated(Side::Next)) => {
             trouble.reason("outdated").help("build it with this release")
         }
-        CompareError::NotCompared(NotCompared::Outdated(Side::Current)) | CompareError::OutdatedAgent(_) => trouble
+        CompareError::NotCompared(NotCompared::Outdated(Side::Current)) => trouble
             .reason("outdated")
             .help("first release the unchanged application, built with this release, by `smrcloud up`"),
         CompareError::InMemory => trouble.reason("in_memory").help("`smrcloud fuzz` without --against needs no service"),

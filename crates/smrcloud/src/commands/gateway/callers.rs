@@ -57,8 +57,8 @@ fn read_token(path: &Path) -> Result<Token, Trouble> {
             "`chmod o-r {shown}`; where its mode cannot be changed, `--token-file <(cat FILE)` reads it as it is"
         )));
     }
-    let bytes = input::bytes_in(file, path, FILE_BYTES_MAX).map_err(Trouble::new)?;
-    Token::read(&String::from_utf8_lossy(&bytes)).ok_or_else(|| {
+    let text = input::text_in(file, path, FILE_BYTES_MAX).map_err(Trouble::new)?;
+    Token::read(&text).ok_or_else(|| {
         Trouble::new(format!(
             "{shown}: a token is one word of at least {} ASCII characters",
             Token::CHARS_MIN

@@ -107,9 +107,6 @@ impl Etcd {
                 "the store stays closed until the import ends. To continue, remove the cause and repeat the \
                  first command. Or else {again}"
             ),
-            Aftermath::Unusable => {
-                format!("etcd is unchanged. The store may have only a part of the keys; {again}")
-            }
             Aftermath::Unchanged if self.from_snapshot.is_some() => unchanged.to_owned(),
             Aftermath::Unchanged => format!(
                 "{unchanged}, a client URL of etcd, and --tls-cert if etcd asks for a certificate. If it asks \

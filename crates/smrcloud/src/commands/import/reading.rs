@@ -36,8 +36,8 @@ pub(super) struct Reading {
     /// Leave out all lines after this one.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     last_line: Option<u64>,
-    /// Such as windows-1252; not needed for UTF-8 and UTF-16.
-    #[arg(long, value_name = "NAME")]
+    /// Such as windows-1252; not needed for UTF-8.
+    #[arg(long, value_name = "LABEL")]
     encoding: Option<Charset>,
 }
 

@@ -9,7 +9,6 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesOrdered;
 use smr_admin::operations::import::{GRANT_MS, Grant, GrantImport};
 use smr_app::declared::UNDECLARED;
-use smr_app::host::CommandFault;
 use smr_app::host::import::{Answer, HEAD, Problem, Progress, Refusal, Request, Step};
 use smr_client::{Client, Config, Failure, UNAVAILABLE};
 use smr_crypto::PublicKey;
@@ -65,12 +64,7 @@ impl<'a> Session<'a> {
         let client = runtime.block_on(async { services::client(descriptor, &key, config) })?;
         let (key, bytes_max) =
             (key.identity().public(), command_bytes_max.saturating_sub(FRAME_BYTES) as usize);
-        let session = Session { administration, name, key, client, runtime, grant: None, bytes_max };
-        // An earlier service would give the bytes of a request to its program.
-        let limit = Duration::from_millis(usual.deadline_ms);
-        let is_recent =
-            session.runtime.block_on(session.client.follows_0_3(limit)).map_err(|it| failed(&it))?;
-        if is_recent { Ok(session) } else { Err(outdated()) }
+        Ok(Session { administration, name, key, client, runtime, grant: None, bytes_max })
     }
 
     pub(super) fn ask(&mut self, request: &Request) -> Result<Answer, Trouble> {
@@ -85,7 +79,7 @@ impl<'a> Session<'a> {
         let results = commands.iter().zip(self.runtime.block_on(calls));
         let replies =
             results.map(|(command, result)| result.map_or_else(|_| self.call(command), |it| Ok(it.outcome)));
-        replies.map(|reply| Answer::of(&reply?).ok_or_else(outdated)).collect()
+        replies.map(|reply| Answer::of(&reply?).ok_or_else(unexpected)).collect()
     }
 
     pub(super) fn call(&self, command: &[u8]) -> Result<Vec<u8>, Trouble> {
@@ -139,12 +133,6 @@ impl<'a> Session<'a> {
                     let skip = Step::Skip { position, problem: Problem::new(line, why) };
                     (part.request, part.row) = (Request::Step(id.clone(), skip), None);
                 }
-                (Err(failure), Request::Step(id, Step::Add { .. })) if has_diverged(&failure) => {
-                    self.ask(&Request::Step(id.clone(), Step::Forget))?;
-                    return Err(Trouble::new("the program has decoded rows differently on the replicas").help(
-                        "nothing was imported; give a value for each field whose default is random, or the time",
-                    ));
-                }
                 (Err(failure), _) => tolerate(&failure, &mut failures)?,
             }
             let later: Vec<_> = self.runtime.block_on(flights.by_ref().map(|(part, ..)| part).collect());
@@ -193,19 +181,10 @@ fn tolerate(failure: &Failure, failures: &mut u32) -> Result<(), Trouble> {
     Err(failed(failure).code(code))
 }
 
-/// Without confirmation, a request with differing replies keeps its effect. No correction reaches the hidden
-/// containers, so the states differ until the import is removed.
-fn has_diverged(failure: &Failure) -> bool {
-    matches!(failure, Failure::Fault(why) if why.starts_with(&CommandFault::RepliesDiffer.to_string()))
-}
-
 fn failed(failure: &Failure) -> Trouble {
     Trouble::new(failure).help(match failure {
         Failure::Unwelcome { .. } | Failure::Forbidden { why: NO_RIGHTS | READS_ONLY } => {
             "the service has a list of clients; give --key FILE with a key that may write".to_owned()
-        }
-        _ if has_diverged(failure) => {
-            "an open import may now stop all checkpoints; end it with --cancel and no file".to_owned()
         }
         _ => format!("remove the cause and {REPEAT}"),
     })
@@ -224,15 +203,10 @@ pub(super) fn unexpected() -> Trouble {
 }
 
 fn answer(reply: &[u8]) -> Result<Answer, Trouble> {
-    match Answer::of(reply).ok_or_else(outdated)? {
+    match Answer::of(reply).ok_or_else(unexpected)? {
         Answer::Refused(why) => Err(refused(&why)),
         answer => Ok(answer),
     }
-}
-
-fn outdated() -> Trouble {
-    Trouble::new("the service behaves as before release 0.4.0, and takes no imports")
-        .help("`smrcloud apply` with this release upgrades it")
 }
 
 pub(super) fn refused(why: &Refusal) -> Trouble {

@@ -53,7 +53,7 @@ impl FromStr for Line {
     type Err = String;
 
     fn from_str(line: &str) -> Result<Line, String> {
-        let line = line.trim_start_matches('\u{feff}').trim_ascii();
+        let line = smr_text::unmarked(line).trim_ascii();
         Ok(Line::Act(match line.as_bytes().first() {
             None | Some(b'#') => return Ok(Line::Nothing),
             Some(b'=') => return Ok(Line::Expect(line[1..].trim_ascii().to_owned())),

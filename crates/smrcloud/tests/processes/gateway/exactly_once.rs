@@ -79,9 +79,6 @@ async fn a_repeat_in_either_spelling_runs_only_if_a_restore_has_lost_its_write()
     let run = |words: &[&str]| assert!(deployed.run(words).status.success(), "{words:?}");
     run(&["backup", "kv", &backup, "--with-keys", "--passphrase-file", &phrase]);
 
-    // The escaped quotes become part of the stored key, as the plain ones did in release 0.3.0.
-    assert_eq!(gateway.ask(&[("idempotency-key", r#""\"old\"""#)], "cas old (none) 1").await, "ok");
-    assert_eq!(gateway.ask(&[("idempotency-key", r#""old""#)], "cas old (none) 1").await, "ok");
     assert_eq!(gateway.ask(QUOTED, "cas k (none) 1").await, "ok");
     assert_eq!(gateway.ask(KEY, "cas k (none) 1").await, "ok");
     let (_other_process, other) = start_with(&deployed, &["--keys-for", "1d"]);

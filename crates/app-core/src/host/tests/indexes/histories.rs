@@ -31,7 +31,7 @@ impl History {
         let [one, other] = self.nodes.each_ref().map(|node| node.host.take_end(slot).unwrap());
         assert_eq!((one.changes, one.chunks()), (other.changes, other.chunks()));
         self.write();
-        let point = ReadPoint { slot, end: Some(one), time, seed, behaviour: Behaviour::LATEST };
+        let point = ReadPoint { slot, end: Some(one), time, seed };
         let read = run_here(self.nodes[0].host.readable().unwrap().begin(&point, commands, None).remove(0));
         assert_eq!(text(read.unwrap()), replies[0]);
     }

@@ -201,7 +201,7 @@ impl Node {
 
     /// The replies of a slot, in which no command may fail.
     pub(super) fn call(&mut self, commands: &[&str]) -> Vec<String> {
-        let outcomes = self.execute(commands, Vec::new(), under(SlotMode::Tentative));
+        let outcomes = self.execute(commands, under(SlotMode::Tentative));
         assert!(
             outcomes.iter().all(|it| matches!(it, CommandOutcome::Answer(_))),
             "{commands:?}: {outcomes:?}"
@@ -209,16 +209,10 @@ impl Node {
         outcomes.into_iter().map(text).collect()
     }
 
-    pub(super) fn execute(
-        &mut self,
-        commands: &[&str],
-        corrections: Vec<Correction>,
-        rules: SlotRules,
-    ) -> Vec<CommandOutcome> {
+    pub(super) fn execute(&mut self, commands: &[&str], rules: SlotRules) -> Vec<CommandOutcome> {
         self.slot = self.slot.next();
-        let rulings = Rulings { corrections, deadlines: Some(Deadlines::new()), ..Rulings::default() };
-        let work = SlotWork { fill: true, timers: true, rulings, ..work(self.slot.0, commands) };
-        self.host.execute_under(work, rules).unwrap();
+        let work = SlotWork { fill: true, timers: true, rules, ..work(self.slot.0, commands) };
+        self.host.execute(work).unwrap();
         let Ok(Some(HostEvent::Executed { outcomes, .. })) = self.event() else { panic!("not executed") };
         outcomes.into_iter().flatten().collect()
     }
@@ -236,10 +230,10 @@ impl Node {
 
     /// The state with which `next` begins after a release at rest.
     pub(super) fn rehearse(&mut self, current: Version, next: Ward) -> Result<Vec<Chunk>, String> {
-        let (slot, chunks, json_numbers) = (self.slot, self.checkpoint(), JsonNumbers::Exact);
-        let copy = StateCopy { slot, chunks, time: Timestamp(0), seed: Digest::default(), json_numbers };
+        let (slot, chunks) = (self.slot, self.checkpoint());
+        let rehearsal = Rehearsal { slot, chunks, time: Timestamp(0), seed: Digest::default() };
         let mut current = Node::new(Ward::new(current), 1);
-        Rehearsal::new(copy, Behaviour::LATEST).whole(&mut current, &mut Node::new(next, 1))
+        rehearsal.whole(&mut current, &mut Node::new(next, 1))
     }
 }
 

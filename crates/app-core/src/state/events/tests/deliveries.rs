@@ -170,11 +170,10 @@ fn clearing_and_forgetting_leave_no_delivery_behind() {
 }
 
 #[test]
-fn the_rules_of_release_0_3_0_store_only_the_consumer() {
+fn a_stored_lease_without_a_holder_counts_no_attempt() {
     let stream = outbox();
     for name in [100, 200] {
-        let verb = smr_wire::stream::Verb::Consumer("c".to_owned(), claim(name));
-        stream.serve(verb, Behaviour::V0_3_0, Timestamp(name), 0).unwrap();
+        stream.with(|log| log.consume("c", claim(name), Timestamp(name), 0)).unwrap();
     }
     assert_eq!(entries(&stream), ["consumer c"]);
     assert_eq!(Worker::start(&stream, 300).begin(1), 0);

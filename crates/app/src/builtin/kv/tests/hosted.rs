@@ -1,4 +1,4 @@
-//! The store in a host: reads at rest, snapshots and rulings.
+//! The store in a host: reads at rest, snapshots and rules.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -9,8 +9,8 @@ use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::state::{Section, state_bytes};
 use crate::{
-    AnyHost, Behaviour, CommandFault, CommandOutcome, HostCommand, HostConfig, HostEvent, Rulings, SlotRules,
-    SlotWork, Strategy, builtin,
+    AnyHost, CommandFault, CommandOutcome, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
+    builtin,
 };
 
 struct Bench {
@@ -40,17 +40,13 @@ impl Bench {
     }
 
     fn replies(&mut self, slot: u64, commands: &[&str]) -> Vec<String> {
-        self.host.execute_under(work(slot, commands), latest()).unwrap();
+        self.host.execute(work(slot, commands)).unwrap();
         let text = |outcome| match outcome {
             Some(CommandOutcome::Answer(bytes)) => String::from_utf8(bytes).unwrap(),
             other => panic!("{other:?}"),
         };
         self.outcomes().into_iter().map(text).collect()
     }
-}
-
-fn latest() -> SlotRules {
-    SlotRules::of(Behaviour::LATEST)
 }
 
 fn work(slot: u64, commands: &[&str]) -> SlotWork {
@@ -65,7 +61,7 @@ fn work(slot: u64, commands: &[&str]) -> SlotWork {
         commands,
         timers: false,
         fill: false,
-        rulings: Rulings::default(),
+        rules: SlotRules::default(),
     }
 }
 
@@ -87,7 +83,7 @@ fn reads_at_rest_are_answered_as_in_a_slot_but_only_from_the_named_state() {
     let in_a_slot = bench.replies(1, &["put a 1", "get a", "get b"]);
     assert_eq!(reads(&bench, 1), in_a_slot[1..]);
     assert!(reads(&bench, 0).is_empty() && reads(&bench, 2).is_empty());
-    bench.host.execute_under(work(2, &["put b 2"]), latest()).unwrap();
+    bench.host.execute(work(2, &["put b 2"])).unwrap();
     assert!(reads(&bench, 1).is_empty() && reads(&bench, 2).is_empty(), "a command runs");
     bench.run();
     assert_eq!(reads(&bench, 2), ["1", "2"]);
@@ -145,9 +141,9 @@ fn growth_counts_from_the_last_snapshot_or_restore() {
 #[test]
 fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
     let mut bench = Bench::new();
-    let rulings = Rulings { readers: [0, 2, 3].into(), ..Rulings::default() };
+    let rules = SlotRules { readers: [0, 2, 3].into(), ..SlotRules::default() };
     let commands = ["put k refused", "put k v", "get k", "delete k", "get k"];
-    bench.host.execute_under(SlotWork { rulings, ..work(1, &commands) }, latest()).unwrap();
+    bench.host.execute(SlotWork { rules, ..work(1, &commands) }).unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
     let outcomes = vec![refused.clone(), answer("ok"), answer("v"), refused, answer("v")];
@@ -157,10 +153,9 @@ fn a_command_that_may_write_does_not_run_for_a_client_that_may_only_read() {
 #[test]
 fn beyond_the_limit_only_commands_run_that_read_or_free_space() {
     let mut bench = Bench::new();
-    let mut rules = latest();
-    rules.over_limit = (1..=5).collect();
+    let rules = SlotRules { over_limit: (1..=5).collect(), ..SlotRules::default() };
     let commands = ["put k v", "put k w", "cas k v w", "get k", "delete k", "get k"];
-    bench.host.execute_under(work(1, &commands), rules).unwrap();
+    bench.host.execute(SlotWork { rules, ..work(1, &commands) }).unwrap();
     let answer = |text: &str| Some(CommandOutcome::Answer(text.into()));
     let refused = Some(CommandOutcome::Fault(CommandFault::ReadsOnly));
     let outcomes = vec![answer("ok"), refused.clone(), refused, answer("v"), answer("ok"), answer("(none)")];

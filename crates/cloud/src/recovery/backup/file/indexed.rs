@@ -16,13 +16,14 @@ use super::{
     BadBackup, Digesting, WITH_PROGRAM, check_digest, read_builds, read_chunk_count, read_form, read_number,
     read_part, unread, verified_header, wrong,
 };
-use crate::recovery::certified::Origin;
+use crate::recovery::certified::{Converted, Origin};
 
 const BUFFER_BYTES: usize = 256 << 10;
 
 pub struct IndexedBackup {
     pub(crate) origin: Origin,
     pub(crate) pieces: Pieces,
+    pub(crate) converted: Option<Converted>,
 }
 
 impl IndexedBackup {
@@ -81,7 +82,7 @@ impl IndexedBackup {
         let mut pieces =
             Pieces { path: path.to_owned(), file, stream, lengths: Vec::new(), pieces: Vec::new() };
         let origin = pieces.note_all(from, form, on_bytes).map_err(|error| unread(path, None, error))?;
-        Ok(IndexedBackup { origin, pieces })
+        Ok(IndexedBackup { origin, pieces, converted: None })
     }
 }
 

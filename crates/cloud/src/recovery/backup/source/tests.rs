@@ -7,7 +7,7 @@ use smr_crypto::IdentityKey;
 use smr_node::backup::{Part, Question};
 use smr_node::operator::{Answer, Ask};
 use smr_node::{Identity, NodeStatus};
-use smr_replica::{Config, FirstConfiguration, Scheduling, Snapshot, Version};
+use smr_replica::{Config, FirstConfiguration, Scheduling, Snapshot};
 use smr_transport::frame::{read_frame, write_frame};
 use smr_transport::tls::{ALPN_OPERATOR, ChannelKey, accept, server_config};
 use tokio::io::AsyncWriteExt;
@@ -37,17 +37,17 @@ async fn source(snapshot: &Arc<Snapshot>, change: fn(Part) -> Part) -> Client {
                     let of = u8::try_from(chunks.len()).unwrap();
                     smr_wire::encode(&vec![change(Part { section, first: 0, of, chunks })])
                 }
-                Err(_) if question[..] == *br#""lengths""# => {
+                Ok(Ask::Lengths) => {
                     let changed = |length| {
                         change(Part { section: 0, first: 0, of: length, chunks: vec![Chunk::new(vec![]); 2] })
                             .of
                     };
                     snapshot.lengths().into_iter().map(changed).collect()
                 }
-                // As an earlier release does.
-                Err(unknown) => {
-                    let refusal = serde_json::to_vec(&Answer::Refused(unknown.to_string())).unwrap();
-                    write_frame(&mut stream, &refusal).await.unwrap();
+                // As a replica does that waits for its upgrade.
+                Ok(Ask::Chunks { .. }) => {
+                    let refusal = Answer::Refused("unknown variant `chunks`".to_owned());
+                    write_frame(&mut stream, &serde_json::to_vec(&refusal).unwrap()).await.unwrap();
                     stream.flush().await.unwrap();
                     continue;
                 }
@@ -114,7 +114,7 @@ async fn ordered(status: fn(u64) -> NodeStatus) -> (Client, JoinHandle<Vec<Slot>
         while let Ok(Some(question)) = read_frame(&mut stream, 1 << 20).await {
             let answer = match serde_json::from_slice::<Ask>(&question).unwrap() {
                 Ask::Status => Answer::Status(Box::new(status(asked.next().unwrap()))),
-                Ask::Order(Order::Checkpoint(order)) => {
+                Ask::Order(Order::Signed(smr_replica::Order::Checkpoint(order))) => {
                     orders.push(order.last);
                     Answer::Ordered
                 }
@@ -150,7 +150,7 @@ async fn each_checkpoint_that_comes_too_early_is_followed_by_another_order_until
         scheduling: Scheduling { preset: "rounds".to_owned(), primaries: 1, steps: 1 },
         config: Config::default(),
     };
-    let genesis = Genesis::new(first, Version::LATEST);
+    let genesis = Genesis::new(first);
     let voters = Voters { protocol: genesis.protocol, faults: 0, keys: Vec::new() };
     let mut sources = Sources { sources: vec![(ReplicaId(0), client)], faults: 0, last: None };
     let error = sources.agree(&(administrator, genesis.service()), &genesis, &voters).await.unwrap_err();

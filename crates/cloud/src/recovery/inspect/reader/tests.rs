@@ -1,7 +1,6 @@
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-use smr_app::Behaviour;
 use smr_app::state::{Chunk, Section};
 use smr_app::{HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
@@ -19,10 +18,10 @@ fn bank() -> Vec<Chunk> {
     let others = ["deposit a/007 7", "after 9 total", "after 5 deposit a/007 1", "pay a/001 a/002 3"];
     let commands = (0..300).map(|number| format!("open a/{number:03}")).chain(others.map(String::from));
     let command = |text: String| HostCommand { caller: ClientId(PublicKey([0; 32])), command: text.into() };
-    let (slot, time, seed, rulings) = (Slot(1), Timestamp(100), Digest::default(), Default::default());
+    let (slot, time, seed, rules) = (Slot(1), Timestamp(100), Digest::default(), SlotRules::default());
     let commands = commands.map(command).collect();
-    let work = SlotWork { slot, time, seed, commands, timers: false, fill: true, rulings };
-    host.execute_under(work, SlotRules::of(Behaviour::LATEST)).unwrap();
+    let work = SlotWork { slot, time, seed, commands, timers: false, fill: true, rules };
+    host.execute(work).unwrap();
     host.checkpoint(slot, Strategy::Quiescent).unwrap();
     Seeded::new(1).run(host.scheduler());
     let Some(HostEvent::Checkpointed { state, .. }) = events.try_iter().last() else { panic!("no state") };

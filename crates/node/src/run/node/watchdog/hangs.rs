@@ -15,8 +15,6 @@ use std::time::Duration;
 
 use smr_app::Computing;
 use smr_app::host::tentative::Root;
-use smr_replica::Version;
-use smr_replica::config::ENDLESS_MS;
 
 /// The host itself may need seconds for a slot that changes much.
 const IDLE_MIN: Duration = Duration::from_secs(20);
@@ -40,45 +38,29 @@ pub(super) struct Sample {
     pub(super) ended: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Limit {
-    Summed(Duration),
-    /// No time is summed. Programs of earlier releases may rely on that.
-    BetweenOperations(Duration),
-}
-
-impl Limit {
-    /// For a service that `began` with this version.
-    pub(super) fn of(command_ms: u64, began: Version) -> Limit {
-        match command_ms {
-            0 if began < Version::V0_4_0 => Limit::BetweenOperations(Duration::from_millis(ENDLESS_MS)),
-            0 => Limit::Summed(Duration::from_millis(ENDLESS_MS)),
-            _ => Limit::Summed(Duration::from_millis(command_ms)),
-        }
-    }
-}
-
 impl Hangs {
     /// Adds the time that has `passed` since the last sample. Returns the suspects if the slot hangs.
-    pub(super) fn step(&mut self, sample: Sample, passed: Duration, limit: Limit) -> Option<BTreeSet<Root>> {
+    pub(super) fn step(
+        &mut self,
+        sample: Sample,
+        passed: Duration,
+        limit: Duration,
+    ) -> Option<BTreeSet<Root>> {
         let before = std::mem::replace(&mut self.last, sample);
         if before.ended != self.last.ended {
             (self.idle, self.without_end, self.lasting) = Default::default();
         }
         let roots: BTreeSet<Root> = self.last.computing.values().cloned().collect();
         let Some(first) = roots.first() else {
-            let (Limit::Summed(limit) | Limit::BetweenOperations(limit)) = limit;
             self.idle += passed;
             return (self.idle >= limit.max(IDLE_MIN)).then_some(roots);
         };
         self.idle = Duration::ZERO;
         let is_same = before.computing == self.last.computing;
         self.without_operation = if is_same { self.without_operation + passed } else { Duration::ZERO };
-        let limit = match limit {
-            Limit::Summed(limit) if self.without_operation < limit => limit,
-            Limit::BetweenOperations(limit) if self.without_operation < limit => return None,
-            _ => return Some(roots),
-        };
+        if self.without_operation >= limit {
+            return Some(roots);
+        }
         if roots.len() == 1 {
             let alone = self.alone.entry(first.clone()).and_modify(|time| *time += passed).or_default();
             if *alone >= limit {
@@ -115,42 +97,38 @@ mod tests {
     }
 
     /// The second in which the slot hangs, and the number of suspects.
-    fn found(command_ms: u64, began: Version, at: impl Fn(u32) -> Sample) -> Option<(u32, usize)> {
-        let (mut hangs, limit) = (Hangs::default(), Limit::of(command_ms, began));
+    fn found(limit_s: u64, at: impl Fn(u32) -> Sample) -> Option<(u32, usize)> {
+        let (mut hangs, limit) = (Hangs::default(), Duration::from_secs(limit_s));
         (0..300)
             .find_map(|second| Some((second, hangs.step(at(second), Duration::from_secs(1), limit)?.len())))
     }
 
     #[test]
     fn many_hanging_commands_are_found_as_soon_as_one() {
-        for began in [Version::V0_3_0, Version::LATEST] {
-            assert_eq!(found(0, began, |_| sample(0..1, 0, 0)), Some((5, 1)));
-            assert_eq!(found(0, began, |_| sample(0..1000, 0, 0)), Some((5, 1000)));
-        }
+        assert_eq!(found(5, |_| sample(0..1, 0, 0)), Some((5, 1)));
+        assert_eq!(found(5, |_| sample(0..1000, 0, 0)), Some((5, 1000)));
     }
 
     #[test]
-    fn an_operation_resets_the_time_only_in_an_earlier_service_without_the_setting() {
+    fn an_operation_does_not_reset_the_time() {
         let loops = |second| sample(0..1, second, 0);
-        assert_eq!(found(0, Version::LATEST, loops), Some((5, 1)));
-        assert_eq!(found(7000, Version::V0_3_0, loops), Some((7, 1)));
-        assert_eq!(found(0, Version::V0_3_0, loops), None);
+        assert_eq!([5, 7].map(|limit_s| found(limit_s, loops)), [Some((5, 1)), Some((7, 1))]);
     }
 
     #[test]
     fn loops_that_take_turns_do_not_hide_behind_each_other() {
-        assert_eq!(found(0, Version::LATEST, |second| sample(0..64, second, 0)), Some((9, 64)));
-        assert_eq!(found(0, Version::LATEST, |second| sample(second..second + 1, 0, 0)), Some((9, 6)));
+        assert_eq!(found(5, |second| sample(0..64, second, 0)), Some((9, 64)));
+        assert_eq!(found(5, |second| sample(second..second + 1, 0, 0)), Some((9, 6)));
     }
 
     #[test]
     fn a_slot_in_which_nothing_happens_hangs_without_a_suspect() {
-        assert_eq!(found(0, Version::LATEST, |_| sample(0..0, 0, 0)), Some((19, 0)));
-        assert_eq!(found(0, Version::LATEST, |second| sample(0..0, 0, second)), None);
+        assert_eq!(found(5, |_| sample(0..0, 0, 0)), Some((19, 0)));
+        assert_eq!(found(5, |second| sample(0..0, 0, second)), None);
     }
 
     #[test]
     fn the_wait_for_the_only_thread_of_a_process_does_not_count() {
-        assert_eq!(found(0, Version::LATEST, |second| sample(second / 4..64, 0, second / 4)), None);
+        assert_eq!(found(5, |second| sample(second / 4..64, 0, second / 4)), None);
     }
 }

@@ -193,10 +193,7 @@ fn fuzzed_claims_and_key_sets_mean_what_they_mean_to_another_parser() {
             accepted += 1;
         }
         let set = text::change(&json!({"keys": [jwk(1)]}).to_string(), OF_OPENSSL, &mut dice);
-        assert!(
-            ProviderKey::all_in(set.as_bytes()).is_err() || is_json(set.trim_start_matches('\u{feff}')),
-            "{set}"
-        );
+        assert!(ProviderKey::all_in(set.as_bytes()).is_err() || is_json(&set), "{set}");
         counted.one();
     }
     assert!(accepted > 0);

@@ -65,13 +65,10 @@ fn web(old: &Web, against: FaultModel) -> Value {
 }
 
 fn application(old: &Blueprint) -> Value {
-    let mut keys = match &old.application {
+    match &old.application {
         Application::Command(commands) => json!({ "command": commands.builds[0], "env": commands.env }),
         other => json!(other),
-    };
-    (keys["deterministic"], keys["strict"]) = (json!(old.rules.deterministic), json!(old.rules.strict));
-    keys["confirm"] = json!(old.is_unconfirmed.then_some(false));
-    keys
+    }
 }
 
 /// Asks the parser, which has the rules of an offer.
@@ -114,8 +111,8 @@ mod tests {
             "builtin = 'kv'\n[wish]\nfaults = 0",
             "builtin = 'kv'\n[wish]\n[access]\nclients = []\n[web]\norigins = 'https://a.test'\nlogin = '2h'\n\
              issuer = 'https://b.test'\nclient_id = 'a'\n[[webhook]]\nstream = 's'\nurl = 'https://c.test'",
-            "program = 'p'\nconfirm = false\n[wish]\ntrusted_hardware = 'tpm'\n[scheduler]\nprimaries = 4\nsteps = 2",
-            "image = 'i'\nstrict = false\n[wish]\nfaults = 2\n[access]\nclients = ['KEY']",
+            "program = 'p'\n[wish]\ntrusted_hardware = 'tpm'\n[scheduler]\nprimaries = 4\nsteps = 2",
+            "image = 'i'\n[wish]\nfaults = 2\n[access]\nclients = ['KEY']",
             "command = ['a', '\"']\nenv.A = '\\'\n[wish]\n[access.clients]\nann = { key = 'KEY', may = 'read' }",
         ] {
             let planned = |offer, text: &str| {
@@ -128,17 +125,7 @@ mod tests {
             let new = planned(Some(&offer), &of(&old, 40 * MIB));
             assert_eq!(new.settings, Some([(STATE_SETTING.to_owned(), 128 * MIB)].into()));
             let behaviour = |it: Blueprint| {
-                (
-                    it.rights(),
-                    it.application,
-                    it.web,
-                    it.rules,
-                    it.is_unconfirmed,
-                    it.scheduler,
-                    it.protocol,
-                    it.faults,
-                    it.webhooks,
-                )
+                (it.rights(), it.application, it.web, it.scheduler, it.protocol, it.faults, it.webhooks)
             };
             assert_eq!(behaviour(new), behaviour(old));
         }

@@ -17,7 +17,7 @@ import tools.jackson.core.type.TypeReference;
  * brackets is optional, and null if absent. Handlers run in parallel, each on its own thread.
  */
 public final class Application {
-  private static final int EXIT_WITHOUT_HOST = 2;
+  private static final int PROTOCOL_VERSION = 5;
 
   private final Declaration.Builder declaration = Declaration.newBuilder();
   private final List<Program.Code> commands = new ArrayList<>();
@@ -201,13 +201,7 @@ public final class Application {
    * leaves only daemon threads. A process that no replica started exits with code 2.
    */
   public void run() {
-    String host = System.getenv().getOrDefault("SMRCLOUD_HOST", "");
-    if (host.isEmpty()) {
-      System.err.println(
-          "This is an SMRCloud application. Try it: smrcloud try -- java -jar FILE.jar");
-      System.err.println("To run it as a service, name it in a description: smrcloud up FILE.toml");
-      System.exit(EXIT_WITHOUT_HOST);
-    }
+    String host = Environment.hostOrExit();
     Program program = program(System.getenv().getOrDefault("SMRCLOUD_TOKEN", ""));
     try (var connection = new Connection(host, program)) {
       Sigterm.during(connection::serve, connection::stop);
@@ -219,7 +213,7 @@ public final class Application {
     editable().setToken(token).setReadsSamples(true).putAllSchemas(schemas.named());
     // Only a transaction can be refused whole where an unknown field would be lost.
     declaration.setKeepsFields(declaration.getAtomic());
-    declaration.setVersion(ProtocolVersion.lowestFor(declaration));
+    declaration.setVersion(PROTOCOL_VERSION);
     isRunning = true;
     return new Program(declaration.build(), commands, containers, migrations, fallback, memory);
   }

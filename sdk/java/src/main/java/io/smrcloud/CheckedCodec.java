@@ -1,20 +1,15 @@
 package io.smrcloud;
 
 import com.google.protobuf.ByteString;
-import io.smrcloud.internal.Strictness;
 import java.util.Map;
 import java.util.Optional;
 
-/** Reads each value that it writes, and reports the fields that would come back changed. */
-record CheckedCodec<V>(String container, Codec<V> json, Strictness strictness) implements Codec<V> {
-  CheckedCodec(String container, Codec<V> json) {
-    this(container, json, Strictness.OF_RELEASE);
-  }
-
+/** Reads each value that it writes, and refuses the fields that would come back changed. */
+record CheckedCodec<V>(String container, Codec<V> json) implements Codec<V> {
   @Override
   public ByteString encode(V value) {
     ByteString stored = json.encode(value);
-    differences(value, stored).forEach(this::report);
+    differences(value, stored).forEach(this::refuse);
     return stored;
   }
 
@@ -37,8 +32,9 @@ record CheckedCodec<V>(String container, Codec<V> json, Strictness strictness) i
     }
   }
 
-  private void report(String path, String reason) {
+  private void refuse(String path, String reason) {
     String part = path.isEmpty() ? "it" : "the field `" + path + "`";
-    strictness.report("`" + container + "` cannot store a value as it is: " + part, reason);
+    throw new IllegalArgumentException(
+        "`" + container + "` cannot store a value as it is: " + part + " " + reason);
   }
 }

@@ -2,7 +2,6 @@ package io.smrcloud;
 
 import com.google.protobuf.ByteString;
 import io.smrcloud.internal.Json;
-import io.smrcloud.internal.Strictness;
 import java.lang.reflect.Type;
 import java.util.Map;
 import java.util.Optional;
@@ -20,17 +19,12 @@ final class JsonCodec<V> implements Codec<V> {
   private final ObjectWriter writer;
 
   /** Jackson inspects the type here, and not during the first command. */
-  JsonCodec(Type type, Strictness strictness) {
+  JsonCodec(Type type) {
     JavaType resolved = Json.MAPPER.constructType(type);
-    var reads = Json.MAPPER.readerFor(resolved).withAttribute(Strictness.class, strictness);
-    var writes = Json.MAPPER.writerFor(resolved);
     // By default, Jackson gives each time back in UTC.
-    if (strictness.isStrict()) {
-      reads = reads.without(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
-      writes = writes.with(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
-    }
-    reader = reads;
-    writer = writes;
+    reader =
+        Json.strictReaderFor(resolved).without(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
+    writer = Json.MAPPER.writerFor(resolved).with(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
   }
 
   private JsonCodec(ObjectReader reader, ObjectWriter writer) {
@@ -39,11 +33,11 @@ final class JsonCodec<V> implements Codec<V> {
   }
 
   static <V> JsonCodec<V> of(Class<V> type) {
-    return new JsonCodec<>(type, Strictness.OF_RELEASE);
+    return new JsonCodec<>(type);
   }
 
   static <V> JsonCodec<V> of(TypeReference<V> type) {
-    return new JsonCodec<>(type.getType(), Strictness.OF_RELEASE);
+    return new JsonCodec<>(type.getType());
   }
 
   JavaType type() {

@@ -88,9 +88,7 @@ public final class Migrations {
     Direction<?, ?> direction = batch.getReverse() ? conversion.back : conversion.forward;
     var converted = Converted.newBuilder();
     for (var entry : batch.getEntriesList()) {
-      if (!batch.getRowSeed().isEmpty()) {
-        ctx.reseedForRow(entry.getKey());
-      }
+      ctx.reseedForRow(entry.getKey());
       ByteString value = direction.apply(ctx, entry.getKey().toStringUtf8(), entry.getValue());
       var changed = converted.addEntriesBuilder();
       if (value != null) {

@@ -2,7 +2,6 @@ package io.smrcloud;
 
 import io.smrcloud.internal.Field;
 import io.smrcloud.internal.Json;
-import io.smrcloud.internal.Strictness;
 import io.smrcloud.proto.Command;
 import io.smrcloud.proto.Start;
 import io.smrcloud.proto.Step;
@@ -39,12 +38,7 @@ final class TypedCommand<A, R> implements Program.Code {
       throw new IllegalArgumentException(
           "cannot declare the command `" + usage + "`: " + cause.getMessage(), cause);
     }
-    reader =
-        arguments == Void.class
-            ? null
-            : Json.MAPPER
-                .readerFor(arguments)
-                .withAttribute(Strictness.class, Strictness.OF_RELEASE);
+    reader = arguments == Void.class ? null : Json.strictReaderFor(arguments);
     writer = isPlain ? null : Json.MAPPER.writerFor(resultType);
     declared.setResultSchema(isPlain ? "" : resultSchema.toString());
   }

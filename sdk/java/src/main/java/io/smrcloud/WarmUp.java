@@ -1,6 +1,7 @@
 package io.smrcloud;
 
 import com.google.protobuf.ByteString;
+import io.smrcloud.proto.Command;
 import io.smrcloud.proto.Declaration;
 import io.smrcloud.proto.FromApplication;
 import io.smrcloud.proto.FromHost;
@@ -23,7 +24,8 @@ final class WarmUp {
 
   static void run(Declaration declaration, ScheduledExecutorService timer) {
     if (declaration.getContainersList().stream().anyMatch(container -> container.getJson())
-        || declaration.getVersion() >= ProtocolVersion.TYPED) {
+        || declaration.getCommandsList().stream().anyMatch(WarmUp::isTyped)
+        || declaration.getMigrationsCount() > 0) {
       Codec<Sample> codec = new CheckedCodec<>("warm-up", JsonCodec.of(Sample.class));
       codec.decode(codec.encode(new Sample("text", 1, List.of(0.5))));
     }
@@ -40,6 +42,10 @@ final class WarmUp {
   }
 
   record Sample(String text, long number, List<Double> list) {}
+
+  private static boolean isTyped(Command command) {
+    return command.getParametersCount() > 0 || !command.getResultSchema().isEmpty();
+  }
 
   private static Program program() {
     var app = Application.nonAtomic("warm-up");

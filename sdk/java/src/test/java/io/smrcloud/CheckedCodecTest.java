@@ -7,14 +7,12 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
-import io.smrcloud.internal.Strictness;
 import java.math.BigDecimal;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.time.ZonedDateTime;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Date;
 import java.util.List;
@@ -72,12 +70,8 @@ class CheckedCodecTest {
 
   record Day(@JsonFormat(pattern = "yyyyMMdd") Date date) {}
 
-  private final List<String> warnings = new ArrayList<>();
-  private final Strictness strict = new Strictness("keep-fields,strict", warnings::add);
-  private final Strictness lenient = new Strictness("keep-fields", warnings::add);
-
   @Test
-  void strictWritesNameTheFieldThatWouldChange() {
+  void writesNameTheFieldThatWouldChange() {
     assertRefused("`accounts[].balance`", new Bank(Set.of(Account.of("a", 5)), null, null));
     assertRefused("`accounts[]` has the class", new Bank(Set.of(new Savings()), null, null));
     assertRefused("`notes[]` has the class java.lang.Long", new Bank(null, Map.of("a", 1L), null));
@@ -86,42 +80,31 @@ class CheckedCodecTest {
   }
 
   @Test
-  void strictWritesAcceptExclusionsAndKeepZones() {
+  void writesAcceptExclusionsAndKeepZones() {
     var accounts = Set.of(Account.of("a", 0), Account.of("b", 0), Account.of("c", 0));
-    codec(Bank.class, strict).encode(new Bank(accounts, Map.of("a", List.of(1, 0.5)), null));
+    codec(Bank.class).encode(new Bank(accounts, Map.of("a", List.of(1, 0.5)), null));
     for (String zone : List.of("Europe/Berlin", "UTC", "Z", "+02:00")) {
       var at = Instant.EPOCH.atZone(ZoneId.of(zone));
       var fee = new BigDecimal("1E+2");
-      codec(Visit.class, strict)
+      codec(Visit.class)
           .encode(new Visit(at, at.toOffsetDateTime(), fee, -0.0, new byte[1], null, "x"));
     }
   }
 
   @Test
-  void strictWritesAcceptAnyCollectionAndPatternsWithZones() {
+  void writesAcceptAnyCollectionAndPatternsWithZones() {
     record Tags(Collection<String> all) {}
 
     record Meeting(@JsonFormat(pattern = "yyyy-MM-dd HH:mm VV") ZonedDateTime at) {}
 
-    codec(Tags.class, strict).encode(new Tags(Set.of("a")));
-    codec(Meeting.class, strict)
-        .encode(new Meeting(Instant.EPOCH.atZone(ZoneId.of("Europe/Berlin"))));
+    codec(Tags.class).encode(new Tags(Set.of("a")));
+    codec(Meeting.class).encode(new Meeting(Instant.EPOCH.atZone(ZoneId.of("Europe/Berlin"))));
     assertRefused("`notes[]` has the class", new Bank(null, Map.of("a", Set.of(1)), null));
   }
 
   @Test
   void fieldsOfAnOpenPackageOfTheJdkAreNotCompared() throws Exception {
     assertEquals(List.of(), new StoredFields().get(Class.forName("sun.misc.Signal")));
-  }
-
-  @Test
-  void withoutTheRuleWritesSucceedAndWarnOnce() {
-    for (int balance = 1; balance < 3; balance++) {
-      var stored = codec(Account.class, lenient).encode(Account.of("a", balance));
-      assertEquals("{\"name\":\"a\"}", stored.toStringUtf8());
-    }
-    assertEquals(1, warnings.size());
-    assertTrue(warnings.get(0).contains("`balance`"), warnings.get(0));
   }
 
   @Test
@@ -134,21 +117,18 @@ class CheckedCodecTest {
             ZonedDateTime.class,
             Date.class,
             LocalDate.class)) {
-      assertThrows(
-          RuntimeException.class, () -> codec(type, strict).decode(digits), type.getName());
+      assertThrows(RuntimeException.class, () -> codec(type).decode(digits), type.getName());
     }
-    codec(Day.class, strict).decode(Wire.text("{\"date\":\"20270203\"}"));
-    assertEquals(Instant.ofEpochSecond(20270203), codec(Instant.class, lenient).decode(digits));
-    assertEquals(1, warnings.size());
+    codec(Day.class).decode(Wire.text("{\"date\":\"20270203\"}"));
   }
 
   private void assertRefused(String part, Object value) {
-    var codec = codec(value.getClass(), strict);
+    var codec = codec(value.getClass());
     var refusal = assertThrows(IllegalArgumentException.class, () -> codec.encode(value));
     assertTrue(refusal.getMessage().contains(part), refusal.getMessage());
   }
 
-  private static Codec<Object> codec(Class<?> type, Strictness strictness) {
-    return new CheckedCodec<>("rows", new JsonCodec<>(type, strictness), strictness);
+  private static Codec<Object> codec(Class<?> type) {
+    return new CheckedCodec<>("rows", new JsonCodec<>(type));
   }
 }

@@ -71,7 +71,7 @@ class IndexTest {
   }
 
   @Test
-  void anIndexNeedsVersion5() {
+  void theDeclarationHasTheSchemaOfRows() {
     app.table("insurers", Insurer.class).index("by", "id");
     var declaration = app.program("").declaration();
     assertEquals(5, declaration.getVersion());
@@ -79,7 +79,7 @@ class IndexTest {
   }
 
   @Test
-  void aGreatestAgeNeedsVersion5() {
+  void theDeclarationHasTheGreatestAgeOfEvents() {
     app.stream("log", String.class).maxAge(Duration.ofMinutes(1));
     var declaration = app.program("").declaration();
     assertEquals(5, declaration.getVersion());

@@ -5,8 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
 import com.google.protobuf.ByteString;
 import io.smrcloud.proto.Turn;
-import java.nio.charset.StandardCharsets;
-import java.security.MessageDigest;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
@@ -16,12 +14,6 @@ class MigrationsTest {
     List<?> rows = convert(new byte[] {1}, "row", "a", "b");
     assertNotEquals(rows.get(0), rows.get(1));
     assertEquals(rows, convert(new byte[] {2}, "row", "c", "a", "b").subList(1, 3));
-
-    // Without a row seed, the stream of the run continues from row to row.
-    var sha256 = MessageDigest.getInstance("SHA-256");
-    List<?> plain = convert(sha256.digest("rowa".getBytes(StandardCharsets.UTF_8)), "", "a", "a");
-    assertEquals(rows.get(0), plain.get(0));
-    assertNotEquals(rows.get(0), plain.get(1));
   }
 
   private static List<?> convert(byte[] seed, String rowSeed, String... keys) throws Exception {

@@ -95,7 +95,18 @@ class ProcessTest {
     public void onCompleted() {}
   }
 
+  @Test
+  void aHostWithoutAllRulesIsRefused() throws Exception {
+    start("127.0.0.1:" + server.getPort(), "deterministic,keep-fields");
+    assertEquals(1, process.waitFor());
+    assertEquals(1, process.errorReader().lines().filter(line -> line.contains("strict")).count());
+  }
+
   private void start(String host) throws IOException {
+    start(host, "deterministic,strict,keep-fields");
+  }
+
+  private void start(String host, String rules) throws IOException {
     // The host is no proxy, so the stream would fail if it followed these settings.
     var builder =
         new ProcessBuilder(
@@ -107,6 +118,7 @@ class ProcessTest {
             System.getProperty("java.class.path"),
             Hanging.class.getName());
     builder.environment().put("SMRCLOUD_HOST", host);
+    builder.environment().put("SMRCLOUD_RULES", rules);
     process = builder.start();
   }
 

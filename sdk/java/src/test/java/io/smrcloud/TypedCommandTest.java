@@ -26,7 +26,6 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
-import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import tools.jackson.core.type.TypeReference;
 
@@ -131,17 +130,6 @@ class TypedCommandTest {
   }
 
   @Test
-  void anApplicationDeclaresTheLowestVersionThatItNeeds() {
-    assertEquals(1, version(plain -> plain.command("a", ctx -> "").describe("A.")));
-    assertEquals(1, version(plain -> plain.command("a", Void.class, (ctx, none) -> {})));
-    assertEquals(
-        3, version(plain -> plain.command("a", Void.class, Long.class, (ctx, none) -> 1L)));
-    assertEquals(3, version(plain -> plain.command("a", Book.class, (ctx, book) -> {})));
-    assertEquals(3, version(plain -> plain.command("a", ctx -> "").asPrivate()));
-    assertEquals(3, version(plain -> plain.migrations().drop("a", "b")));
-  }
-
-  @Test
   void exactNumbersStayExactAndFloatsRound() {
     app.command("echo", Values.class, Values.class, (ctx, values) -> values);
     String json =
@@ -217,12 +205,6 @@ class TypedCommandTest {
   private static String reply(Program program, int command, String arguments) {
     Step last = run(program, command, arguments);
     return last.getReply().toStringUtf8() + last.getFailure();
-  }
-
-  private static int version(Consumer<Application> declare) {
-    var plain = Application.nonAtomic("test");
-    declare.accept(plain);
-    return plain.program("").declaration().getVersion();
   }
 
   private void assertRefused(String reason, String usage, Class<?> arguments, Class<?> result) {

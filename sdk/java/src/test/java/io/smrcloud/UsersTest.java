@@ -12,20 +12,11 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 @Timeout(300)
 class UsersTest {
-  @Test
-  void onlyAProgramWithAllowAnnouncesVersion4() {
-    assertEquals(2, version(app -> app.command("sell", ctx -> null)));
-    assertEquals(3, version(app -> app.stream("sales", String.class).readable()));
-    assertEquals(4, version(app -> app.command("sell", ctx -> null).allow(Allow.USERS)));
-    assertEquals(4, version(app -> app.stream("sales", String.class).allow(Allow.ANYONE)));
-  }
-
   @Test
   void anAllowWithoutARoleIsRefused() {
     assertThrows(IllegalArgumentException.class, Allow::roles);
@@ -62,11 +53,5 @@ class UsersTest {
 
   private static Client client(String url, String token) {
     return new Client(URI.create(url)).withToken(token);
-  }
-
-  private static int version(Consumer<Application> declare) {
-    var app = Application.atomic("test");
-    declare.accept(app);
-    return app.program("").declaration().getVersion();
   }
 }

@@ -71,7 +71,7 @@ final class Worker {
     }
   }
 
-  /** Before release 0.4.0, the service counts no attempts, and each worker counts alone. */
+  /** If the service counts no attempts, each worker counts alone. */
   private record Lease(long epoch, String cursor, boolean countsAttempts) {}
 
   /** The failed attempts at one event, with the reason of the last one. */

@@ -21,8 +21,8 @@ import tools.jackson.databind.deser.std.DelegatingDeserializer;
 import tools.jackson.databind.module.SimpleModule;
 
 /**
- * Jackson reads the text {@code "20270203"} as a count since 1970. This reports such a text to the
- * {@link Strictness} that the reader has as an attribute.
+ * Jackson reads the text {@code "20270203"} as a count since 1970. This refuses such a text, if the
+ * reader is from {@link Json#strictReaderFor}.
  */
 final class DigitTimes extends DelegatingDeserializer {
   private static final Pattern NUMBER = Pattern.compile("\\s*(-?\\d{1,18})(\\.\\d*)?\\s*");
@@ -49,10 +49,11 @@ final class DigitTimes extends DelegatingDeserializer {
     Object time = super.deserialize(parser, context);
     if (number.matches()
         && isCount(time, Long.parseLong(number.group(1)))
-        && context.getAttribute(Strictness.class) instanceof Strictness strictness) {
-      strictness.report(
-          "a text of digits for the type " + time.getClass().getSimpleName(),
-          "would be counted from 1970; write a time as 2027-02-03T09:30:00Z");
+        && context.getAttribute(DigitTimes.class) != null) {
+      throw new IllegalArgumentException(
+          "a text of digits for the type "
+              + time.getClass().getSimpleName()
+              + " would be counted from 1970; write a time as 2027-02-03T09:30:00Z");
     }
     return time;
   }

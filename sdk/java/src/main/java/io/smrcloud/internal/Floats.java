@@ -31,7 +31,7 @@ final class Floats {
       return false;
     }
     var shortest = new BigDecimal(shortest(value));
-    // A double can lie halfway between two shortest forms. 0.2.0 stored the larger one.
+    // A double can lie halfway between two shortest forms. A row may have the larger one.
     return number.compareTo(shortest) == 0 || number.compareTo(rounded(value, shortest)) == 0;
   }
 
@@ -50,7 +50,7 @@ final class Floats {
   }
 
   /**
-   * The SDK 0.2.0 stored {@link Double#toString}. Java 17 gives these kinds of values more digits
+   * A stored row may have {@link Double#toString}. Java 17 gives these kinds of values more digits
    * than they need, and does not always round the last one correctly.
    */
   private static boolean hasSurplusDigits(BigDecimal number, double value) {

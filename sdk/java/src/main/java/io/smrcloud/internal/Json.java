@@ -2,6 +2,7 @@ package io.smrcloud.internal;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.lang.reflect.Type;
 import java.util.Locale;
 import java.util.Map;
 import tools.jackson.core.JacksonException;
@@ -40,6 +41,11 @@ public final class Json {
           .build();
 
   private Json() {}
+
+  /** For stored values and arguments. It refuses a text of digits where a time is expected. */
+  public static ObjectReader strictReaderFor(Type type) {
+    return MAPPER.readerFor(MAPPER.constructType(type)).withAttribute(DigitTimes.class, true);
+  }
 
   /** Throws if the value has a number that is not finite. */
   public static String write(ObjectWriter writer, Object value) {

@@ -7,7 +7,7 @@ import tools.jackson.databind.cfg.MapperConfig;
 import tools.jackson.databind.introspect.Annotated;
 import tools.jackson.databind.introspect.JacksonAnnotationIntrospector;
 
-/** Keeps a strict service from appending a zone that the pattern of a time could not read. */
+/** Keeps a writer from appending a zone that the pattern of a time could not read. */
 final class TimePatterns extends JacksonAnnotationIntrospector {
   private static final long serialVersionUID = 1;
 

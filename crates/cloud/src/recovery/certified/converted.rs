@@ -1,0 +1,50 @@
+//! A state that an earlier release has stored. A conversion needs all of it, so it is read into memory.
+
+use std::io;
+
+use smr_app::state::{Chunk, Section};
+use smr_replica::{Genesis, Snapshot};
+use smr_rows::state::{Chunks, Sections, StateError, Wanted};
+
+use super::ReadError;
+
+pub(crate) struct Converted {
+    state: Snapshot,
+    lengths: Vec<u8>,
+}
+
+impl Converted {
+    /// `None` if `stored` has the current format.
+    pub(super) fn of(stored: &mut dyn Sections, genesis: &Genesis) -> Result<Option<Converted>, ReadError> {
+        if !smr_migrate::begins_outdated(&Chunks::new(stored, &|_| {}).value()?) {
+            return Ok(None);
+        }
+        let (lengths, mut sections) = (stored.lengths().to_vec(), Vec::new());
+        for (section, length) in lengths.into_iter().map(usize::from).enumerate() {
+            let mut chunks = Vec::new();
+            while chunks.len() < length {
+                let read = stored.read(Wanted { section, chunk: chunks.len(), sections_max: 1 });
+                let read = read.map_err(StateError::Source)?;
+                if read.is_empty() {
+                    return Err(StateError::Unreadable("it ends too soon").into());
+                }
+                chunks.extend(read);
+            }
+            chunks.truncate(length);
+            sections.push(Section::new(chunks));
+        }
+        let state = smr_migrate::snapshot(Snapshot::of_sections(sections), genesis);
+        let state = state.map_err(|why| ReadError::System(why.to_string()))?;
+        Ok(Some(Converted { lengths: state.lengths(), state }))
+    }
+}
+
+impl Sections for Converted {
+    fn lengths(&self) -> &[u8] {
+        &self.lengths
+    }
+
+    fn read(&mut self, Wanted { section, chunk, .. }: Wanted) -> io::Result<Vec<Chunk>> {
+        Ok(self.state.sections()[section].chunks()[chunk..].to_vec())
+    }
+}
