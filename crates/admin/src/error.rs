@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-use smr_cloud::{DeployError, RemoveError};
+use smr_cloud::RemoveError;
+use smr_records::error::DeployError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

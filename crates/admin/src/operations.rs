@@ -14,7 +14,9 @@ pub mod replace;
 pub mod rescue;
 pub mod restore;
 pub mod rollback;
+pub mod start;
 pub mod status;
+pub mod supervise;
 mod timers;
 pub mod upgrade;
 pub mod users;
@@ -30,7 +32,7 @@ const RECOVER: &str = "Back up and recover";
 pub fn list(all: &mut impl List) {
     all.request::<status::Status>();
     all.request::<inspect::Inspect>();
-    all.request::<smr_cloud::timers::TimerRequest>();
+    all.request::<smr_recovery::timers::TimerRequest>();
     all.request::<rollback::Rollback>();
     all.request::<replace::Rejuvenate>();
     all.request::<rejuvenation::Rejuvenation>();

@@ -6,9 +6,14 @@ use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use smr_cloud::{DeployOptions, Home, Places, Progress, Record, RecordStore, ServiceDir};
+use smr_cloud::Progress;
+use smr_machines::Places;
 use smr_offer_state::Answer;
 use smr_plan::{Application, Blueprint};
+use smr_records::options::DeployOptions;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 
 use crate::error::Error;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::host::tentative::verb_of;
 use smr_commands::Catalog;
+use smr_state::call::verb_of;
 use smr_trial::{Caller, User};
 use smr_wire::web::Allow;
 

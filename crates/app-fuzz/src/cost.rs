@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use smr_app::CommandOutcome;
+use smr_exec::CommandOutcome;
 use smr_plan::cost::{ProgramCost, Source, VERBS_MAX, VerbCost, is_verb};
 use smr_trial::{Printed, Stopwatch, Times, TrialError, Tried};
 use smr_wire::client::is_error;

@@ -265,7 +265,7 @@ fn shape(command: &[u8], reply: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use smr_app::CommandOutcome;
+    use smr_exec::CommandOutcome;
 
     use super::*;
     use crate::sources::Sources;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::declared::MARK;
-use smr_app::text::{Words, write_word};
+use smr_exec::declared::MARK;
+use smr_state::text::{Words, write_word};
 use smr_trial::Caller;
 
 /// The first directive of a script that runs with the processes and checks of the fuzzer.

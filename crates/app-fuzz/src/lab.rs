@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use smr_app::declared::fault_in;
-use smr_app::{CommandOutcome, HostCommand};
 use smr_commands::invariants::{self, CHECKER};
 use smr_commands::{Catalog, form};
 use smr_crypto::PublicKey;
+use smr_exec::declared::fault_in;
+use smr_exec::{CommandOutcome, HostCommand};
 use smr_trial::interleavings::Schedule;
 use smr_trial::{Fuzzing, Limits, NotStarted, Printed, Program, Stopwatch, Trial, TrialError, Tried};
 use smr_wire::client::is_error;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::CommandOutcome;
+use smr_exec::CommandOutcome;
 use smr_trial::Tried;
 
 use crate::history::{Step, printable, shown};

@@ -18,13 +18,13 @@ pub mod users;
 
 use std::time::Duration;
 
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::{Lock, RecordStore};
+use smr_records::service::{ServiceDir, ServiceError};
 use tokio::time::{Instant, sleep};
 
 use crate::reconciler::LOCK_TIMEOUT;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::record_store::{Lock, RecordStore};
-use crate::state::service::{ServiceDir, ServiceError};
 
 fn running_record(service: &ServiceDir) -> Result<Record, DeployError> {
     let name = || service.name().clone();

@@ -23,7 +23,7 @@ pub mod problem;
 pub mod promises;
 pub(crate) mod replays;
 pub(crate) mod replica_health;
-pub(crate) mod reports;
+pub mod reports;
 pub mod risks;
 mod shares;
 pub(crate) mod stalls;
@@ -36,11 +36,10 @@ mod witnesses;
 
 use std::collections::BTreeMap;
 
+use smr_machines::machine::{Seen, Store};
 use smr_node::statement::SignedServiceStatement;
+use smr_records::revision::Behind;
 use smr_wire::ReplicaId;
-
-use crate::provider::machine::{Seen, Store};
-use crate::state::revision::Behind;
 
 /// The facts of one round. Both lists have an entry for each replica of the record, by number.
 #[derive(Default)]

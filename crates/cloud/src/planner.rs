@@ -13,6 +13,7 @@
 
 mod agents;
 mod cancellation;
+mod candidate;
 mod certificates;
 mod creation;
 pub(crate) mod crossing;
@@ -28,9 +29,12 @@ mod orders;
 mod policy;
 pub(crate) mod preparation;
 pub(crate) mod recovery;
+mod refit;
 mod release;
 mod release_orders;
+mod renewal;
 pub(crate) mod repair;
+mod restarts;
 mod rights;
 mod roll;
 mod round;
@@ -43,19 +47,18 @@ pub(crate) mod stages;
 mod staging;
 pub(crate) mod startup;
 pub(crate) mod step;
-mod transfers;
 pub(crate) mod wait;
 pub(crate) mod wish;
 
 use std::time::Duration;
 
+use smr_records::Wanted;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::service::ServiceError;
 use smr_wire::Timestamp;
 
 use crate::inventory::{Detail, Inventory};
-use crate::state::Wanted;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::service::ServiceError;
 use news::{News, Progress, Repair};
 pub(crate) use orders::are_orders_due;
 use round::{Halt, Memory, Round};

@@ -20,10 +20,10 @@ pub(crate) mod deposit;
 pub(crate) mod described;
 mod differing;
 pub(crate) mod dump;
-pub(crate) mod finish;
+pub mod finish;
 pub(crate) mod fuzzing;
 mod handover;
-pub(crate) mod numbered;
+pub mod numbered;
 mod ports;
 pub(crate) mod recovery;
 pub(crate) mod rehearsal;
@@ -32,21 +32,22 @@ mod reversal;
 pub(crate) mod source;
 mod staging;
 pub(crate) mod start;
-pub(crate) mod timers;
+pub mod timers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
+
+use smr_records::Wanted;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceError;
 
 use crate::inventory::{Detail, Inventory};
 use crate::planner::news::{News, Progress};
 use crate::planner::step::{Action, Outcome, Step};
 use crate::planner::wait::Wait;
 use crate::planner::{Goal, Now, Plan, Planner, Recovery};
-use crate::state::Wanted;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::ServiceError;
 
 /// How long a command waits for the lock.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(30);

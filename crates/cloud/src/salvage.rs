@@ -5,7 +5,7 @@
 //!     --> a program executes the log above the last checkpoint (execution), as it was stored (results)
 //! ```
 
-pub(crate) mod execution;
+pub mod execution;
 pub mod judgement;
-pub(crate) mod reading;
+pub mod reading;
 mod results;

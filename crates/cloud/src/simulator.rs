@@ -28,6 +28,9 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 
 use smr_plan::Blueprint;
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
 use smr_wire::ReplicaId;
 
 use crate::planner::crossing::{open, remote_places};
@@ -36,9 +39,6 @@ use crate::planner::startup::Startup;
 use crate::planner::wish::Wish;
 use crate::planner::{Goal, Planner};
 use crate::reconciler::Reconciler;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::record_store::RecordStore;
 use executor::Model;
 use world::World;
 

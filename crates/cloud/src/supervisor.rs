@@ -10,7 +10,16 @@ pub mod zone;
 use std::time::Duration;
 
 use serde::Serialize;
+use smr_machines::kubernetes::supervising;
+use smr_machines::process::{is_seen, this};
+use smr_machines::{Handle, Lifetime, Provider};
 use smr_plan::ServiceName;
+use smr_records::backups::GoodBackup;
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 use tokio::time::{Instant, sleep};
 
 use crate::inventory::collection::collect;
@@ -21,17 +30,8 @@ use crate::inventory::trend::Trend;
 use crate::inventory::{Detail, Inventory};
 use crate::planner::news::{News, Repair};
 use crate::planner::{Goal, Planner};
-use crate::provider::kubernetes::supervising;
-use crate::provider::process::{is_seen, this};
-use crate::provider::{Handle, Lifetime, Provider};
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::{Observer, Reconciler};
-use crate::state::backups::GoodBackup;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::ServiceDir;
 use archiver::ArchiverProcess;
 use backups::Backups;
 use cores::CoreLimits;
@@ -289,11 +289,12 @@ impl<'a> Events<'a> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::Processes;
+    use smr_records::service::Home;
+
     use super::*;
     use crate::inventory::promises::{Promise, Standing};
-    use crate::provider::process::Processes;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
 
     #[tokio::test]
     async fn an_outage_counts_while_an_operation_holds_the_lock() {

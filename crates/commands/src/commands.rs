@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::Context;
-use smr_app::declared::Origin;
-use smr_app::text::Words;
+use smr_exec::Context;
+use smr_exec::declared::Origin;
+use smr_state::text::Words;
 use smr_wire::client::ERROR_PREFIX;
 
 use crate::catalog::Exposed;
@@ -171,7 +171,7 @@ impl Commands {
     /// Whether a client's `command` begins with a verb that only reads, whatever its arguments are.
     #[must_use]
     pub fn has_reading_verb(&self, command: &[u8]) -> bool {
-        self.verb(smr_app::host::tentative::verb_of(command).as_bytes(), Rules::Client)
+        self.verb(smr_state::call::verb_of(command).as_bytes(), Rules::Client)
             .is_some_and(|verb| verb.declared.reads_only)
     }
 

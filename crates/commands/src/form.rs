@@ -9,7 +9,7 @@
 //! declared handler.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use smr_app::declared::MARK;
+use smr_exec::declared::MARK;
 use smr_wire::client::is_error;
 
 use crate::json::Json;

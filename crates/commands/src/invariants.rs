@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::declared::MARK;
+use smr_exec::declared::MARK;
 
 use crate::verb::Verb;
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::Error as _;
 use serde_json::ser::{CompactFormatter, Formatter};
 use serde_json::{Error, Serializer, Value};
-use smr_app::state::VALUE_BYTES_MAX;
+use smr_state::VALUE_BYTES_MAX;
 
 pub(crate) use number::compare;
 pub use value::Json;

@@ -1,7 +1,7 @@
 //! The verbs and forms that a command can reach, by its source.
 
-use smr_app::Context;
-use smr_app::declared::{MARK, Origin};
+use smr_exec::Context;
+use smr_exec::declared::{MARK, Origin};
 use smr_wire::web::Visitor;
 
 use crate::form::NO_SUCH_VERB;

@@ -1,7 +1,7 @@
 //! The member list and the alarms. Both are small and bounded, so a full store accepts their commands.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app_core::state::{State, Table, View};
+use smr_state::{State, Table, View};
 use smr_wire::Timestamp;
 
 use crate::command::{Command, Op};

@@ -1,7 +1,7 @@
 //! The times at which leases end unless they are renewed. One tick checks many of them, whereas each timer
 //! is a command of its own. A renewal leaves the deadline, so it writes only one row.
 
-use smr_app_core::state::{State, Table};
+use smr_state::{State, Table};
 
 /// The times are on the clock of the leases, in ms.
 #[derive(Debug)]

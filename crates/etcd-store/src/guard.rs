@@ -4,7 +4,7 @@
 use std::cell::{Cell, OnceCell};
 use std::ops::RangeInclusive;
 
-use smr_app_core::state::View;
+use smr_state::View;
 
 use crate::auth::{Auth, Caller, Denial, Permission, ROOT, Role, User, require};
 use crate::command::{Command, Op, Span};

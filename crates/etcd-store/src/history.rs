@@ -1,7 +1,7 @@
 //! Reads of the keys as they were at any point that is kept.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app_core::state::View;
+use smr_state::View;
 
 use crate::command::{Command, Range, Span};
 use crate::reply::{Changes, Entry, Event, Listing, Page, Point, Refusal, Survey};

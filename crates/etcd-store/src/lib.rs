@@ -40,9 +40,9 @@ mod uploads;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use borsh::BorshSerialize;
-use smr_app_core::application::{Application, Context, RestoreError};
-use smr_app_core::host::HostState;
-use smr_app_core::state::{Cell, Chunk, Section, State, Stream, StreamOptions, Table};
+use smr_exec::application::{Application, Context};
+use smr_exec::host::HostState;
+use smr_state::{Cell, Chunk, RestoreError, Section, State, Stream, StreamOptions, Table};
 use smr_wire::{ClientId, Timestamp, encode};
 
 pub use auth::{

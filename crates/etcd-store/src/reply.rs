@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app_core::state::{Key, KeyBytes};
+use smr_state::{Key, KeyBytes};
 
 use crate::auth::Denial;
 

@@ -13,11 +13,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
 use borsh::BorshDeserialize;
-use smr_app_core::host::timers::{TimerAction, TimerChange};
-use smr_app_core::host::{
-    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotRules, SlotWork, Strategy,
-};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::host::timers::{TimerAction, TimerChange};
+use smr_exec::host::{
+    AnyHost, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, SlotResult, SlotRules, SlotWork,
+    Strategy,
+};
 use smr_uds::{Seeded, preset};
 use smr_wire::Slot;
 
@@ -66,7 +67,7 @@ impl Store {
         self.host
             .execute(SlotWork { slot, time, seed, commands, timers: self.has_timers, fill: true, rules })
             .unwrap();
-        let HostEvent::Executed { mut outcomes, .. } = self.run() else { panic!("not executed") };
+        let HostEvent::Executed(SlotResult { mut outcomes, .. }) = self.run() else { panic!("not executed") };
         let Some(Some(CommandOutcome::Answer(reply))) = outcomes.pop() else { panic!("a fault") };
         reply
     }
@@ -129,7 +130,7 @@ fn a_lease_lasts_its_time_and_margin_from_the_last_renewal_and_leaves_no_timer()
     store.call::<Terms>(Command::Renew { id: 7, margin_ms: 4000 }).unwrap();
     store.lasts(14_000);
     store.pass(1000);
-    assert_eq!(store.host.due(), None);
+    assert_eq!(store.host.observe().due(), None);
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Reasons why a call has no answer, and their forms in HTTP and gRPC.
 
 use axum::http::StatusCode;
-use smr_app::declared::has_traceback;
 use smr_client::{Failure, KEY_REUSED, KEYS_FULL, StreamFailure, UNAVAILABLE};
+use smr_exec::declared::has_traceback;
 use smr_wire::Refusal;
 use smr_wire::stream::StreamError;
 use smr_wire::web::{Denial, FORBIDDEN, Reason, SIGN_IN_FIRST};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::HeaderValue;
 use serde::Serialize;
-use smr_app::usage::Usage;
+use smr_builtins::usage::Usage;
 use smr_client::connect::BadClient;
 use smr_client::outcome::Route;
 use smr_client::{Client, Failure, Proven};

@@ -18,8 +18,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::declared::MARK;
 use smr_crypto::Digest;
+use smr_exec::declared::MARK;
 use smr_wire::Slot;
 use smr_wire::client::SESSION_WINDOW_MAX;
 use smr_wire::frames::Accepts;

@@ -1,8 +1,7 @@
 //! Builds a command from words. The content of a word never adds or removes a word.
 
-use smr_app::builtin;
-use smr_app::text::write_word;
-use smr_app::usage::{Part, Usage};
+use smr_builtins::usage::{Part, Usage};
+use smr_state::text::write_word;
 
 /// The command that an application reads as these `words`. Where its `usages` say that it takes the rest of
 /// the line as it is, quotes would become data, so there are none.
@@ -27,7 +26,7 @@ pub fn command_of(words: &[impl AsRef<[u8]>], usages: &[Usage]) -> Vec<u8> {
 /// As [`command_of`], if the command is the same for each application.
 pub(crate) fn for_any_application(words: &[String]) -> Option<Vec<u8>> {
     let command = command_of(words, &[]);
-    builtin::registry().iter().all(|it| command_of(words, it.usages) == command).then_some(command)
+    smr_builtins::registry().iter().all(|it| command_of(words, it.usages) == command).then_some(command)
 }
 
 #[cfg(test)]

@@ -9,16 +9,16 @@ mod room;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use smr_app::declared::decode;
-use smr_app::host::release::driver::Driver;
-use smr_app::host::{CommandOutcome, HostCommand, HostEvent, LateOutcome, SlotRules, SlotWork};
-use smr_app::state::{Chunk, Section};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EntryBody};
 use smr_crypto::Verifier;
+use smr_exec::declared::decode;
+use smr_exec::host::release::driver::Driver;
+use smr_exec::host::{CommandOutcome, HostCommand, HostEvent, LateOutcome, SlotResult, SlotRules, SlotWork};
 use smr_replica::sessions::{Key, Opening, Verdict};
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
+use smr_state::{Chunk, Section};
 use smr_wire::client::{Call, CommandId, Outcome, Refusal, Request};
 use smr_wire::{SessionId, Slot};
 
@@ -146,7 +146,7 @@ impl Log<'_> {
             let next = self.executing.front().map_or(self.system.slot, |(slot, _)| *slot);
             let late = || format!("the application does not finish slot {next} within {TIMEOUT:?}");
             match driver.wait(TIMEOUT, |_| Some(late()))? {
-                HostEvent::Executed { outcomes, late, .. } => self.end_slot(&outcomes, late),
+                HostEvent::Executed(SlotResult { outcomes, late, .. }) => self.end_slot(&outcomes, late),
                 HostEvent::Restored { result, .. } => result.map_err(|why| why.to_string())?,
                 HostEvent::CheckpointFailed { why, .. } => return Err(why.to_string()),
                 HostEvent::Checkpointed { state, .. } => {

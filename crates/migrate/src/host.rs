@@ -14,9 +14,8 @@
 //! A log of format 11 has digests of whole states, which a replay on the converted state must reach. So a
 //! state that begins with zeros must keep each byte.
 
-use smr_app::RestoreError;
-use smr_app::host::HostState;
-use smr_app::state::Chunk;
+use smr_exec::host::HostState;
+use smr_state::{Chunk, RestoreError};
 
 /// The chunks of a host and its application in format 12. Those behind the header are shared, and a state of
 /// format 12 stays as it is.

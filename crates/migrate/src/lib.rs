@@ -24,9 +24,9 @@ mod system;
 pub mod tail;
 
 use borsh::BorshDeserialize;
-use smr_app::state::{Chunk, Section};
 use smr_replica::system::SystemState;
 use smr_replica::{FORMAT, Genesis, Snapshot};
+use smr_state::{Chunk, Section};
 use smr_wire::{Slot, Timestamp};
 
 pub use self::host::host;

@@ -18,11 +18,11 @@ mod voters;
 use std::io;
 
 use borsh::BorshDeserialize;
-use smr_app::state::{Chunk, Section, state_bytes};
 use smr_replica::idempotency::IdempotencyKeys;
 use smr_replica::state_size::StateSize;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
+use smr_state::{Chunk, Section, state_bytes};
 
 use self::settling::{Settling, Waits};
 use self::voters::Voters;

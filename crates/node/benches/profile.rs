@@ -15,10 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use common::{Service, call};
-use smr_app::{Application, Context, RestoreError};
 use smr_client::connect::Client;
+use smr_exec::{Application, Context};
 use smr_node::Applications;
 use smr_replica::Scheduling;
+use smr_state::RestoreError;
 use smr_uds::Mutex;
 
 const ALL: &[usize] = &[0, 1, 2, 3];

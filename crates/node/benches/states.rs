@@ -20,12 +20,12 @@ use std::time::{Duration, Instant};
 
 use common::{Service, call};
 use rustix::time::{ClockId, clock_gettime};
-use smr_app::state::{State, Table};
-use smr_app::{Application, Context, Strategy};
 use smr_client::connect::Client;
 use smr_consensus::ProtocolName;
 use smr_crypto::Digest;
+use smr_exec::{Application, Context, Strategy};
 use smr_node::{Applications, Node, NodePhase};
+use smr_state::{State, Table};
 
 /// Replicas that run from the start.
 const PRESENT: &[usize] = &[0, 1, 2];

@@ -114,7 +114,8 @@ pub(crate) fn log_panics() {
         let backtrace = Some(Backtrace::capture()).filter(|it| it.status() == BacktraceStatus::Captured);
         let frames = backtrace.as_ref().map(ToString::to_string).unwrap_or_default();
         // The panic of a command is logged when its slot ends, with its verb.
-        if cfg!(panic = "unwind") && smr_app::note_failure(&format!("panicked at {at}:\n{words}\n{frames}")) {
+        if cfg!(panic = "unwind") && smr_state::note_failure(&format!("panicked at {at}:\n{words}\n{frames}"))
+        {
             return;
         }
         error!(%thread, %at, %words, "a thread panicked");

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod connections;
+pub(crate) mod ended;
 pub(crate) mod incoming;
 pub(crate) mod message;
 pub(crate) mod outgoing;

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use smr_app::state::Chunk;
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::pbft::Message as Pbft;
@@ -23,6 +22,7 @@ use smr_replica::message::PeerMessage;
 use smr_replica::{
     Config, Event, FORMAT, FirstConfiguration, Genesis, KnownReplicas, Member, Message, Scheduling, ZoneGrant,
 };
+use smr_state::Chunk;
 use smr_transport::frame::{read_frame, write_frame};
 use smr_wire::client::{CommandId, WIRE_VERSION, channel_statement};
 use smr_wire::frames::ClientFrame;

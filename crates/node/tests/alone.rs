@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::common::{DEADLINE, Service, call, replica_dir};
-use smr_app::{Application, Context, RestoreError};
 use smr_consensus::ProtocolName;
+use smr_exec::{Application, Context};
 use smr_node::serve::GENESIS_FILE;
 use smr_node::{Applications, Ended, Node, Provisioned};
 use smr_replica::{FirstConfiguration, Genesis};
+use smr_state::RestoreError;
 use tokio::time::timeout;
 
 /// Counts commands, and panics instead of making a snapshot once its memory has failed.

@@ -1,7 +1,7 @@
 //! The ledger as an application. Its commands run one after the other.
 
-use smr_app::application::RestoreError;
-use smr_app::{Application, Context};
+use smr_exec::{Application, Context};
+use smr_state::RestoreError;
 use smr_uds::Mutex;
 
 use crate::commands;

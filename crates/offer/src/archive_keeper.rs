@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use smr_archive::Error;
-use smr_cloud::{ArchiveStatus, RecordStore};
+use smr_cloud::ArchiveStatus;
 use smr_offer_state::Span;
 use smr_offer_state::commands::{IdleArchive, ListIdleArchives, ListPlaces, NoteBackup, PruneArchive};
+use smr_records::record_store::RecordStore;
 use tokio::runtime;
 use tokio::time::sleep;
 use tracing::{info, warn};

@@ -13,10 +13,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use smr_archive::Location;
-use smr_cloud::Record;
 use smr_offer_state::commands::{FindArchive, GetArchiveStore, Load, SetArchiveStore};
 use smr_offer_state::{ArchiveStore, Name, Reason, Refusal, Spec, StoredArchive};
 use smr_os::files;
+use smr_records::record::Record;
 
 use crate::files::Files;
 use crate::server::{Failure, Server};

@@ -31,9 +31,13 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use smr_cloud::adopt::adopt;
-use smr_cloud::{Event, Places, Record, RecordStore, ServiceDir, Supervision};
+use smr_cloud::{Event, Supervision};
+use smr_machines::Places;
 use smr_offer_state::commands::{Duty, Finish, Load, Store};
 use smr_offer_state::{Name, Open, Service, Trace, Work};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{Notify, OnceCell, OwnedMutexGuard, watch};
 use tokio::time::sleep;

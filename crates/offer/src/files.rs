@@ -6,10 +6,14 @@ use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
-use smr_cloud::{DeployError, Record, RecordStore, ServiceDir, releases};
+use smr_cloud::releases;
 use smr_offer_state::{Name, Service, Sha256, Stored};
 use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 
 use crate::key::Key;
 use crate::ledger::sha256;

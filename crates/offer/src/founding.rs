@@ -1,13 +1,18 @@
 //! Plans the ledger, and creates that of a new offer.
 
-use std::future::pending;
 use std::time::Duration;
 
+use smr_admin::operations::start::Start;
+use smr_admin::{Follower, Operation, Service};
 use smr_cloud::apply::occupied_place;
-use smr_cloud::{DeployOptions, Home, Places, Progress, RecordStore, ServiceDir, deploy, remove_unfinished};
+use smr_cloud::remove_unfinished;
+use smr_machines::Places;
 use smr_offer_state::commands::PlaceUse;
 use smr_offer_state::{Capacity, Refusal, Room};
 use smr_plan::{Blueprint, Place, ServiceName};
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use tracing::info;
 
 use crate::key::{self, Key, KeyFile};
@@ -19,6 +24,24 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn ledger_dir(home: &Home) -> ServiceDir {
     home.service(&ServiceName::new(smr_offer_state::NAME).expect("it is a name"))
+}
+
+/// The ledger as the subject of an operation, whose progress goes to the log.
+pub(crate) fn ledger<'a>(
+    home: &'a Home,
+    dir: &'a ServiceDir,
+    provider: &'a Places,
+    options: &'a DeployOptions,
+) -> Service<'a> {
+    Service { home, dir, provider, options, customer: None, follower: &Logged }
+}
+
+struct Logged;
+
+impl Follower for Logged {
+    fn say(&self, line: &str) {
+        info!("the ledger: {line}");
+    }
 }
 
 /// Deploys the ledger, and completes the key file. `begun` is the key of an attempt that was interrupted.
@@ -38,8 +61,7 @@ pub(crate) async fn found(home: &Home, begun: Option<Key>, places: &[Place]) -> 
     remove_unfinished(&dir, &provider, STOP_TIMEOUT).await.map_err(Failure::of)?;
     if !dir.path().exists() {
         let options = DeployOptions::new(smr_node::program::this(), dir.path());
-        let on_progress = |progress: Progress| info!("the ledger: {}", progress.words());
-        Box::pin(deploy(home, &blueprint, &options, &provider, on_progress, pending())).await?;
+        Start(&blueprint).perform(&ledger(home, &dir, &provider, &options)).await?;
     }
     file.ledger = dir.record().map_err(Failure::of)?.and_then(|record| record.descriptor);
     file.write(home.path()).map_err(Failure::of)?;

@@ -19,7 +19,7 @@ use smr_plan::Webhook;
 use smr_transport::tls::{ChannelKey, system_seed};
 use smr_wire::Descriptor;
 
-pub(crate) const FILE: &str = smr_cloud::service::OFFER_KEY_FILE;
+pub(crate) const FILE: &str = smr_records::service::OFFER_KEY_FILE;
 
 const FILE_BYTES_MAX: usize = 64 << 10;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use smr_cloud::Record;
 use smr_crypto::PublicKey;
 use smr_plan::Clients;
+use smr_records::record::Record;
 use smr_wire::Timestamp;
 
 /// `owners` is the key by which a list accepts its owners, and `tokens` has the ids of the valid ones.

@@ -13,10 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smr_admin::{Follower, Service};
-use smr_cloud::{DeployError, Progress};
+use smr_cloud::Progress;
 use smr_pack::installation::{Installation, Installer};
 use smr_pack::{PROGRAMS_DIR, PackError};
 use smr_plan::Commands;
+use smr_records::error::DeployError;
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -89,7 +90,7 @@ impl Packages {
         follower.say("installing the packages");
         let failed = |error: std::io::Error| PackError::Installation(error.to_string());
         // The directory of the server may be too long for the address of a socket.
-        let dir = smr_cloud::private_temporary().tempdir().map_err(failed)?;
+        let dir = smr_records::privacy::private_temporary().tempdir().map_err(failed)?;
         let socket = dir.path().join("index");
         let listener = UnixListener::bind(&socket).map_err(failed)?;
         let relay = Arc::new(Relay::new(index.clone(), installation.installer));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
-use smr_cloud::provider::housekeeping::{self, Probe};
+use smr_machines::{Probe, housekeeping};
 use smr_offer_state::Refusal;
 use smr_offer_state::commands::{Fenced, ListPlaces, PlaceUse, SetCondition};
 use smr_plan::Place;

@@ -4,10 +4,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use smr_cloud::{DeployError, DeployOptions, Home, Record, RecordStore, ServiceDir};
 use smr_offer_state::commands::{ListPlaces, PlaceUse};
 use smr_offer_state::{Plan, Reason, Refusal, Service, Spec};
 use smr_plan::{Blueprint, PlaceKind};
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::blobs::Blobs;
@@ -93,7 +97,9 @@ impl Server {
     }
 
     pub(crate) fn scratch(&self) -> Result<tempfile::TempDir, Failure> {
-        smr_cloud::private_temporary().tempdir_in(self.home.path().join(SCRATCH_DIR)).map_err(Failure::of)
+        smr_records::privacy::private_temporary()
+            .tempdir_in(self.home.path().join(SCRATCH_DIR))
+            .map_err(Failure::of)
     }
 
     /// The options for a service whose application is in `base`, and nowhere else.
@@ -218,5 +224,5 @@ pub(crate) fn runs_here(files: &Files) -> bool {
 
 /// Those that customers may name.
 pub(crate) fn builtins() -> Vec<&'static str> {
-    smr_app::builtin::registry().iter().map(|builtin| builtin.name).collect()
+    smr_builtins::registry().iter().map(|builtin| builtin.name).collect()
 }

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use smr_cloud::Home;
 use smr_offer_state::commands::{AddToken, Found, ListPlaces, SetPlaces};
 use smr_offer_state::{DAY_MS, Name, Role};
 use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_plan::{Place, PlaceKind, PlaceName};
+use smr_records::service::Home;
 use smr_transport::outbound::Guard;
 use smr_wire::Descriptor;
 use tokio::net::TcpListener;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use smr_cloud::leftovers;
-use smr_cloud::provider::housekeeping;
+use smr_machines::housekeeping;
 use smr_offer_state::commands::{Fenced, ListErased, ListLeftovers, ListPlaces, Swept};
 use smr_offer_state::{Refusal, Trace};
 use smr_plan::Place;

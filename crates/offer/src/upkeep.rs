@@ -1,18 +1,21 @@
 //! What every server does by itself: it keeps all blobs, and what it takes to start the ledger again.
 
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::time::{Duration, Instant};
 
+use smr_admin::operations::start::Start;
 use smr_cloud::adopt::adopt;
-use smr_cloud::{DeployError, DeployOptions, Places, ProgramSource, RecordStore, deploy, health};
+use smr_cloud::health;
+use smr_machines::Places;
 use smr_offer_state::commands::{Blobs, Find};
 use smr_offer_state::{Name, Sealed, Service, Sha256};
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::record_store::RecordStore;
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::archives;
-use crate::founding::ledger_dir;
+use crate::founding::{ledger, ledger_dir};
 use crate::growth;
 use crate::key::KeyFile;
 use crate::server::{Failure, Server};
@@ -55,11 +58,8 @@ pub(crate) async fn revive(server: &Server) -> Result<(), Failure> {
         DeployOptions { program: ProgramSource::Current, ..server.options(dir.path()) },
         record()?.unwrap_or(known).blueprint,
     );
-    let on_progress = |progress: smr_cloud::Progress| info!("the ledger: {}", progress.words());
-    match Box::pin(deploy(&server.home, &blueprint, &options, &provider, on_progress, pending())).await {
-        Ok(_) | Err(DeployError::Running { .. }) => follow(server),
-        Err(error) => Err(error.into()),
-    }
+    Start(&blueprint).unless_running(&ledger(&server.home, &dir, &provider, &options)).await?;
+    follow(server)
 }
 
 /// `copied` has the files of the ledger that this server has written last.

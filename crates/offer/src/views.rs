@@ -7,10 +7,13 @@ use smr_cloud::promises::Promise;
 use smr_cloud::releases::Listed;
 use smr_cloud::risks::Risk;
 use smr_cloud::status::{ReplicaStatus, ServiceStatus};
-use smr_cloud::{Diagnosis, Places, ProcessUse, Record, ServiceDir, Usage};
+use smr_cloud::{Diagnosis, ProcessUse, Usage};
+use smr_machines::Places;
 use smr_node::command_times::VerbTimes;
 use smr_offer_state::{Name, Process, Reading, Release, Replica, Status};
 use smr_plan::Hazard;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_text::untrusted::one_line;
 use smr_wire::stream::ConsumerStatus;
 

@@ -1,7 +1,7 @@
 //! The operator's own requests to the API server.
 
 use serde_json::{Value, json};
-use smr_cloud::provider::kubernetes::{Footprint, Kubectl, KubectlError, MANAGED_BY};
+use smr_machines::kubernetes::{Footprint, Kubectl, KubectlError, MANAGED_BY};
 use smr_plan::Cluster;
 use tracing::warn;
 

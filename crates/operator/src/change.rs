@@ -11,11 +11,14 @@ use std::time::Duration;
 
 use smr_admin::{Error, Follower};
 use smr_cloud::apply::change_plan;
-use smr_cloud::provider::Remains;
-use smr_cloud::provider::kubernetes::{PodVerb, run_once};
-use smr_cloud::{DeployError, HandedOver, Home, Progress, Provider, Record};
+use smr_cloud::{HandedOver, Progress};
+use smr_machines::kubernetes::{PodVerb, run_once};
+use smr_machines::{Provider, Remains};
 use smr_node::program::digest;
 use smr_plan::{Atomicity, Backups, Blueprint, Durability, Place};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::service::Home;
 use tokio::sync::watch;
 
 use crate::api::Api;

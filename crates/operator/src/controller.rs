@@ -10,11 +10,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use serde_json::Value;
-use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::{ArchiveStatus, Event as Supervised, Home, Supervision};
+use smr_cloud::{ArchiveStatus, Event as Supervised, Supervision};
+use smr_machines::kubernetes::reporting_waits;
 use smr_node::clock;
 use smr_plan::ServiceName;
+use smr_records::service::Home;
 use tokio::runtime;
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
-use smr_cloud::Record;
-use smr_cloud::provider::kubernetes::Kubectl;
-use smr_cloud::restore::{self, at_places_of};
+use smr_machines::kubernetes::Kubectl;
 use smr_plan::planner::PLACES_MAX;
 use smr_plan::{Application, Atomicity, Blueprint, Cluster, Description, Existing, Facts, ServiceName};
+use smr_records::placement::at_places_of;
+use smr_records::record::Record;
+use smr_recovery::restore;
 use smr_text::problem::Problems;
 
 use crate::resource::Spec;
@@ -169,7 +170,7 @@ pub(crate) fn storage_warning(before: &Blueprint, after: &Blueprint) -> Option<S
 }
 
 fn parse(text: &str) -> Result<Description, String> {
-    let builtins = Vec::from_iter(smr_app::builtin::registry().iter().map(|builtin| builtin.name));
+    let builtins = Vec::from_iter(smr_builtins::registry().iter().map(|builtin| builtin.name));
     let description = Description::parse(text, "", &builtins).map_err(|problems| words(&problems))?;
     match &description.application {
         Application::Builtin(_) => Ok(description),

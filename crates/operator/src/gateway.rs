@@ -4,8 +4,8 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use smr_cloud::provider::kubernetes::Object;
 use smr_crypto::{Digest, IdentityKey};
+use smr_machines::kubernetes::Object;
 use smr_plan::{Blueprint, Cluster};
 use smr_text::problem::SECRET_KEY_PREFIX;
 

@@ -35,9 +35,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::Value;
-use smr_cloud::Home;
-use smr_cloud::provider::kubernetes::{Kubectl, KubectlError, delete_earlier_trials};
+use smr_machines::kubernetes::{Kubectl, KubectlError, delete_earlier_trials};
 use smr_node::monitoring::{Endpoint, MonitoringAddress};
+use smr_records::service::Home;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::info;

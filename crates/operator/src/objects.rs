@@ -3,8 +3,8 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::{Value, json};
-use smr_cloud::Record;
-use smr_cloud::provider::kubernetes::{MANAGED_BY, Object};
+use smr_machines::kubernetes::{MANAGED_BY, Object};
+use smr_records::record::Record;
 use smr_wire::Timestamp;
 
 use crate::resource::{Metadata, OPERATOR};

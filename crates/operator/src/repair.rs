@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::Value;
-use smr_cloud::provider::kubernetes::{Footprint, Object};
-use smr_cloud::service::ServiceError;
-use smr_cloud::{Record, RecordStore};
+use smr_cloud::supervisor_port;
+use smr_machines::kubernetes::{Footprint, Object};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceError;
 use smr_wire::ReplicaId;
 use tokio::sync::OnceCell;
 
@@ -96,7 +98,7 @@ impl Round<'_> {
             return Ok(Plan::default());
         };
         let footprint = dir.footprint(&record).map_err(words)?;
-        Ok(Plan::of(self.owner, &record, &footprint, dir.supervisor_port(), found))
+        Ok(Plan::of(self.owner, &record, &footprint, supervisor_port(dir), found))
     }
 
     async fn write(&self, object: &Object) -> Result<(), String> {

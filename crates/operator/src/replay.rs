@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use smr_archive::{Access, Archive, Location, Store, Until};
-use smr_cloud::point_in_time::{Recovered, parse_until, recover};
-use smr_cloud::provider::kubernetes::{PodVerb, run_once};
-use smr_cloud::restore::{Backup, forget_machines};
-use smr_cloud::{DeployOptions, Home, Record};
+use smr_machines::kubernetes::{PodVerb, run_once};
 use smr_plan::{Application, ArchivePolicy, Place};
+use smr_records::options::DeployOptions;
+use smr_records::record::Record;
+use smr_records::service::Home;
+use smr_recovery::point_in_time::{Recovered, parse_until, recover};
+use smr_recovery::restore::{Backup, forget_machines};
 use smr_text::units::DAY_MS;
 
 use crate::archive::Bucket;
@@ -134,7 +136,7 @@ pub fn replay(
     // The error of the parser may quote a secret.
     let mut request: Request =
         serde_json::from_reader(request).map_err(|_| "this image has another smrcloud than the operator")?;
-    let scratch = smr_cloud::private_temporary().tempdir().map_err(words)?;
+    let scratch = smr_records::privacy::private_temporary().tempdir().map_err(words)?;
     request.bucket.write_files(scratch.path())?;
     let home = Home::at(scratch.path().join("home"));
     let Recovered { backup, builds, reached, mut warnings, .. } =

@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use smr_cloud::Consent;
-use smr_cloud::provider::Remains;
+use smr_machines::Remains;
+use smr_records::options::Consent;
 
 use crate::status::Status;
 

@@ -10,13 +10,15 @@ use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::operations::restore::Restore;
 use smr_admin::{Error, Follower, Operation, Unfollowed};
-use smr_cloud::provider::Remains;
-use smr_cloud::restore::with_program;
-use smr_cloud::{
-    DeployError, DeployOptions, Deployed, Home, Losses, Places, ProgramSource, Record, RecordStore,
-    ServiceDir, Wish, remove_unfinished,
-};
+use smr_cloud::{Deployed, Wish, remove_unfinished};
+use smr_machines::{Places, Remains};
 use smr_plan::{Blueprint, ServiceName};
+use smr_records::error::DeployError;
+use smr_records::options::{DeployOptions, Losses, ProgramSource};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
+use smr_recovery::restore::with_program;
 use smr_wire::ReplicaId;
 
 use crate::resource::Spec;

@@ -6,11 +6,11 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use smr_cloud::Home;
-use smr_cloud::backup::Unopened;
-use smr_cloud::restore::{Backup, Build, Purpose};
 use smr_os::files::private_dir;
 use smr_plan::ServiceName;
+use smr_records::service::Home;
+use smr_recovery::backup::Unopened;
+use smr_recovery::restore::{Backup, Build, Purpose};
 use tempfile::NamedTempFile;
 
 use crate::resource::{Key, OPERATOR};
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_restore_waits_for_each_file_and_refuses_a_wrong_one() {
-        let dir = smr_cloud::private_temporary().tempdir().unwrap();
+        let dir = smr_records::privacy::private_temporary().tempdir().unwrap();
         let uploads =
             Uploads { home: &Home::at(dir.path().to_owned()), service: &ServiceName::new("kv").unwrap() };
         for (upload, awaited) in

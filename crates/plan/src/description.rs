@@ -43,6 +43,7 @@
 mod admission;
 mod application;
 mod archive;
+mod backup_values;
 mod backups;
 mod clients;
 mod cluster;

@@ -8,6 +8,7 @@
 //!                          none fits: clash, rent                                  prediction
 //! ```
 
+mod amounts;
 mod application;
 mod assumptions;
 mod backups;

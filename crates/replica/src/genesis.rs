@@ -9,11 +9,11 @@ use std::ops::Deref;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::HostConfig;
 use smr_consensus::ProtocolName;
 use smr_consensus::config::BadConfig;
 use smr_crypto::dkg::{BadSetup, EncryptionKey};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::HostConfig;
 use smr_wire::ServiceId;
 use smr_wire::client::Contact;
 use smr_wire::codec::CodecError;

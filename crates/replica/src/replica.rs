@@ -57,7 +57,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use borsh::BorshSerialize;
-use smr_app::state::Chunk;
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::protocol::EngineObservation;
 use smr_consensus::trusted_core::{AttestedDealing, Refusal};
@@ -69,6 +68,7 @@ use smr_consensus::{
 use smr_crypto::dkg::Assurance;
 use smr_crypto::threshold::GroupKey;
 use smr_crypto::{Digest, Verifier};
+use smr_state::Chunk;
 use smr_wire::client::Endpoints;
 use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{ConfigurationNumber, EndpointCertificate, Epoch, ReplicaId, ServiceId, Slot, Timestamp};

@@ -7,10 +7,9 @@ mod stale;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use smr_app::state::{Chunk, Section, Taken};
-use smr_app::{CommandFault, CommandOutcome, SlotWork};
 use smr_consensus::{Config as OrderingConfig, Entry, EntryBody, ProtocolName};
 use smr_crypto::{IdentityKey, Verifier};
+use smr_exec::{CommandFault, CommandOutcome, SlotWork};
 use smr_replica::ConnectionId;
 use smr_replica::effect::Observation;
 use smr_replica::status::{Flaw, Halt};
@@ -18,6 +17,7 @@ use smr_replica::{
     Config, Effect, Event, FirstConfiguration, Genesis, Input, NewRights, Replica, Right, Rights, Snapshot,
     Timer,
 };
+use smr_state::{Chunk, Section, Taken};
 use smr_wire::client::{BadCertificate, CommandId, EXPIRED, NO_RIGHTS, TimedCommand};
 use smr_wire::frames::Accepts;
 
@@ -300,7 +300,7 @@ fn a_command_that_waited_and_was_woken_is_answered_whichever_slot_ends_first() {
     let mut next = || bench.held.as_mut().expect("held").pop_front().expect("two slots").slot;
     let (first, second) = (next(), next());
     let answer = |text: &str| CommandOutcome::Answer(text.into());
-    let late = |slot, position, text: &str| smr_app::LateOutcome { slot, position, outcome: answer(text) };
+    let late = |slot, position, text: &str| smr_exec::LateOutcome { slot, position, outcome: answer(text) };
     // The first command of each slot waits, and both are woken in the first slot.
     let woken = vec![late(first, 0, "1"), late(second, 0, "3")];
     bench.handle(Event::Executed {
@@ -450,7 +450,7 @@ fn a_repeat_of_a_command_that_waits_is_answered_when_that_was_woken() {
     assert_eq!(bench.answered(), [(2, second, outcome("2"))], "1 waits");
     bench.command(session, 3..=3);
     let third = bench.held.as_mut().expect("held").pop_front().expect("the third").slot;
-    let woken = vec![smr_app::LateOutcome { slot: first, position: 0, outcome: answer("1") }];
+    let woken = vec![smr_exec::LateOutcome { slot: first, position: 0, outcome: answer("1") }];
     bench.handle(Event::Executed {
         slot: third,
         outcomes: vec![Some(answer("3"))],

@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
-use smr_app::state::{Chunk, Section};
 use smr_consensus::ProtocolName;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::trusted_core::AttestedDealing;
 use smr_crypto::dkg::{Command, Confirm, Dealing, DecryptionKey};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceKey, SignatureShare};
 use smr_crypto::{Digest, IdentityKey, Signature, merkle};
+use smr_exec::host::timers::{TimerAction, TimerChange, TimerSelection, TimerStateKind};
 use smr_replica::erasure::{Erasure, NextKey};
 use smr_replica::idempotency::Keyed;
 use smr_replica::message::{Offer, PeerMessage};
@@ -26,6 +25,7 @@ use smr_replica::{
     Reconfiguration, RestartCertificate, Reversal, Right, Rights, Scheduling, Snapshot, Statement, ZoneGrant,
     ZoneReadmission,
 };
+use smr_state::{Chunk, Section};
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::IdempotencyKey;
 use smr_wire::web::{Bound, Content, Envelope, Identity, Once, Reason, Sender};

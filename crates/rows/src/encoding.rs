@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use smr_app::state::is_differing;
+use smr_state::is_differing;
 
 use crate::json;
 

@@ -25,8 +25,8 @@ mod text;
 use std::fs::File;
 use std::io::{self, Seek};
 
-use smr_app::host::import::Form;
 use smr_crypto::Digest;
+use smr_state::import::Form;
 
 use self::checked::Collector;
 pub use self::checked::{Batches, Checked, PROBLEMS_MAX};

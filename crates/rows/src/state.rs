@@ -14,10 +14,9 @@ use std::io;
 use std::ops::Range;
 use std::slice::from_ref;
 
-use smr_app::Timer;
-use smr_app::host::HostState;
-use smr_app::state::outline::{CheckedPage, Outline, held_timer, scheduled_timer};
-use smr_app::state::{IndexDefinition, Load, is_index, is_of_import};
+use smr_exec::host::HostState;
+use smr_state::outline::{CheckedPage, Outline, held_timer, scheduled_timer};
+use smr_state::{IndexDefinition, Load, Timer, is_index, is_of_import};
 
 pub use self::chunks::{Chunks, Progress, READ_BYTES, Sections, Wanted};
 pub use self::scan::Keys;

@@ -16,13 +16,13 @@ use hyper::body::Bytes;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use smr_app::state::{State, Table};
-use smr_app::{
-    AnyHost, Application, CommandOutcome, Context, EventSink, Host, HostCommand, HostConfig, HostEvent,
-    SlotRules, SlotWork,
-};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::{
+    AnyHost, Application, CommandOutcome, Context, EventSink, Host, HostCommand, HostConfig, HostEvent,
+    SlotResult, SlotRules, SlotWork,
+};
 use smr_sdk_host::{Launch, Remote, Transport};
+use smr_state::{State, Table};
 use smr_uds::{Workers, preset};
 use smr_wire::{ClientId, Slot, Timestamp};
 use tokio::net::UnixStream;
@@ -145,7 +145,9 @@ impl Hosted {
         self.slot = self.slot.next();
         let (slot, time, seed) = (self.slot, Timestamp(0), Digest::default());
         self.host.execute(SlotWork { slot, time, seed, commands, timers: false, fill: true, rules }).unwrap();
-        let Ok(HostEvent::Executed { mut outcomes, .. }) = self.events.recv() else { panic!("no slot") };
+        let Ok(HostEvent::Executed(SlotResult { mut outcomes, .. })) = self.events.recv() else {
+            panic!("no slot")
+        };
         let Some(CommandOutcome::Answer(reply)) = outcomes.pop().flatten() else { panic!("no reply") };
         String::from_utf8(reply).unwrap()
     }

@@ -1,7 +1,7 @@
 //! The reasons for which a command of the application fails.
 
-use smr_app::state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use smr_app::{TimerError, Unavailable};
+use smr_exec::{TimerError, Unavailable};
+use smr_state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};

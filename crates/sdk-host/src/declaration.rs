@@ -5,12 +5,12 @@ pub(crate) mod indexes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use smr_app::host::ATOMIC_NEEDS_STATE;
-use smr_app::state::{STREAMS_NEED_ATOMIC, StreamOptions};
 use smr_commands::{Builds, Commands, Others};
+use smr_exec::host::ATOMIC_NEEDS_STATE;
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::migration::Change;
 use smr_proto::v1::{self, Command, Container, Convert, Declaration, Migration, Parameter, Rename};
+use smr_state::{STREAMS_NEED_ATOMIC, StreamOptions};
 use smr_wire::web::Allow;
 
 use crate::import_schemas::RowSchemas;

@@ -26,14 +26,14 @@ mod journal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use smr_app::Place;
-use smr_app::host::snapshot_reads::Abandoned;
-use smr_app::host::tentative::SlotMode;
+use smr_exec::host::snapshot_reads::Abandoned;
+use smr_exec::host::tentative::SlotMode;
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, FromHost, Nothing, Step};
+use smr_state::Place;
 use smr_wire::Slot;
 
 use crate::declaration::Keeper;
@@ -285,7 +285,7 @@ impl Dispatcher {
         matches!(self.alone, Some(Alone::Restore | Alone::Repeated(..)))
     }
 
-    /// See [`smr_app::host::tentative::ProcessReport::fatal`].
+    /// See [`smr_exec::host::processes::ProcessReport::fatal`].
     pub(crate) fn fatal(&self) -> Vec<Place> {
         let hit = || self.sent.values().chain(self.ready.values()).filter(|pending| pending.crashes > 0);
         if hit().all(|pending| pending.crashes < CRASHES_MAX) {

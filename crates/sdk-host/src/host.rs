@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
-use smr_app::host::processes::Processes;
-use smr_app::host::release::Report;
-use smr_app::host::snapshot_reads::Readable;
-use smr_app::host::swap::Swappable;
-use smr_app::host::tentative::{ProcessReport, Root, SlotEnd, SlotMode};
-use smr_app::host::{BadHostConfig, HostState, Meter, MigrationProgress};
-use smr_app::state::{Chunk, State};
-use smr_app::{AnyHost, Computing, EventSink, Host, HostConfig, HostError, Place, SlotWork, Strategy};
+use smr_exec::host::processes::{OwnProcess, ProcessReport, Processes};
+use smr_exec::host::release::Report;
+use smr_exec::host::swap::{Roots, Swappable};
+use smr_exec::host::tentative::{Root, SlotEnd, SlotMode};
+use smr_exec::host::timers::TimerSummary;
+use smr_exec::host::{BadHostConfig, HostState, Meter, MigrationProgress, Observation, Reads};
+use smr_exec::{AnyHost, Computing, EventSink, Host, HostConfig, HostError, SlotWork, Strategy};
+use smr_state::{Batch, Chunk, Converted, Converter, Place, State};
 use smr_uds::Scheduler;
 use smr_wire::{Slot, Timestamp};
 
@@ -167,83 +167,28 @@ impl AnyHost for RemoteHost {
         self.host.restore(slot, chunks);
     }
 
-    fn flip_bit(&self, draw: u64) -> bool {
-        self.host.flip_bit(draw)
+    fn read(&self) -> &dyn Reads {
+        &self.host
     }
 
-    fn due(&self) -> Option<Timestamp> {
-        self.host.due()
+    fn swap(&self) -> &dyn Swappable {
+        self
     }
 
-    fn timers(&self) -> smr_app::host::timers::TimerSummary {
-        self.host.timers()
+    fn observe(&self) -> &dyn Observation {
+        self
     }
 
-    fn computing(&self) -> Vec<Computing> {
-        let computing: BTreeMap<_, _> =
-            self.pool.of_commands().iter().flat_map(|link| link.computing()).collect();
-        self.host.computing_elsewhere(|place| computing.get(place).copied())
+    fn process(&self) -> Option<&dyn OwnProcess> {
+        Some(self)
     }
 
-    fn take_end(&self, slot: Slot) -> Option<SlotEnd> {
-        self.host.take_end(slot)
+    fn scheduler(&self) -> &Scheduler {
+        self.host.scheduler()
     }
+}
 
-    fn swappable(&self) -> Option<&dyn Swappable> {
-        self.host.swappable()
-    }
-
-    fn root_of(&self, place: &Place) -> Option<Root> {
-        self.host.root_of(place)
-    }
-
-    fn process(&self) -> Option<ProcessReport> {
-        let mut report = self.pool.first.process();
-        for ProcessReport { id, fatal, .. } in
-            self.pool.of_commands().iter().skip(1).map(|link| link.process())
-        {
-            report.others.extend(id);
-            report.fatal.extend(fatal);
-        }
-        Some(report)
-    }
-
-    fn processes(&self) -> Option<&dyn Processes> {
-        self.is_atomic().then_some(&*self.pool)
-    }
-
-    fn readable(&self) -> Option<&dyn Readable> {
-        self.host.readable()
-    }
-
-    fn kill_process(&self) {
-        self.pool.close(Duration::ZERO);
-    }
-
-    fn is_atomic(&self) -> bool {
-        self.host.is_atomic()
-    }
-
-    fn growth(&self) -> Option<i64> {
-        self.host.growth()
-    }
-
-    fn measure(&self, meter: Arc<dyn Meter>) {
-        self.host.measure(meter);
-    }
-
-    fn contention(&self) -> Vec<(Arc<str>, usize)> {
-        self.host.contention()
-    }
-
-    fn containers(&self) -> Option<&State> {
-        self.host.containers()
-    }
-
-    fn migration_progress(&self) -> MigrationProgress {
-        self.host.migration_progress()
-    }
-
+impl Swappable for RemoteHost {
     fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {
         if !self.declared.reads_samples {
             return self.host.read_all(chunks, on_read);
@@ -260,7 +205,84 @@ impl AnyHost for RemoteHost {
         reader.read_all(&pending, self.containers())
     }
 
-    fn scheduler(&self) -> &Scheduler {
-        self.host.scheduler()
+    fn export(&self, to: mpsc::Sender<Result<Roots, String>>) {
+        self.host.export(to);
+    }
+
+    fn convert(&self, converter: Converter, batch: Batch, to: mpsc::Sender<Converted>) {
+        self.host.convert(converter, batch, to);
+    }
+
+    fn import(&self, roots: Roots) -> Result<SlotEnd, String> {
+        self.host.import(roots)
+    }
+
+    fn continue_after(&self, slot: Slot) {
+        self.host.continue_after(slot);
+    }
+}
+
+impl Observation for RemoteHost {
+    fn due(&self) -> Option<Timestamp> {
+        self.host.due()
+    }
+
+    fn timers(&self) -> TimerSummary {
+        self.host.timers()
+    }
+
+    fn computing(&self) -> Vec<Computing> {
+        let computing: BTreeMap<_, _> =
+            self.pool.of_commands().iter().flat_map(|link| link.computing()).collect();
+        self.host.computing_elsewhere(|place| computing.get(place).copied())
+    }
+
+    fn root_of(&self, place: &Place) -> Option<Root> {
+        self.host.root_of(place)
+    }
+
+    fn growth(&self) -> Option<i64> {
+        self.host.growth()
+    }
+
+    fn measure(&self, meter: Arc<dyn Meter>) {
+        self.host.measure(meter);
+    }
+
+    fn contention(&self) -> Vec<(Arc<str>, usize)> {
+        self.host.contention()
+    }
+
+    fn is_atomic(&self) -> bool {
+        self.host.is_atomic()
+    }
+
+    fn containers(&self) -> Option<&State> {
+        self.host.containers()
+    }
+
+    fn migration_progress(&self) -> MigrationProgress {
+        self.host.migration_progress()
+    }
+}
+
+impl OwnProcess for RemoteHost {
+    fn report(&self) -> ProcessReport {
+        let mut report = self.pool.first.process();
+        for ProcessReport { id, fatal, .. } in
+            self.pool.of_commands().iter().skip(1).map(|link| link.process())
+        {
+            report.others.extend(id);
+            report.fatal.extend(fatal);
+        }
+        report
+    }
+
+    fn kill(&self) {
+        self.pool.close(Duration::ZERO);
+    }
+
+    fn pool(&self) -> Option<&dyn Processes> {
+        self.is_atomic().then_some(&*self.pool)
     }
 }

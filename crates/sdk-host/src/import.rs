@@ -1,14 +1,14 @@
 //! Lets the process decode the rows of an import, as a part of a command of the log.
 
-use smr_app::Context;
-use smr_app::host::import::{Form, Problem, Row, Shape};
 use smr_commands::json::{self, Json};
 use smr_commands::{Arguments, Builds, Call, Meaning, Rules};
+use smr_exec::Context;
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Container, Entry, Sample, Start, Step};
+use smr_state::import::{Form, Problem, Row, Shape};
 use smr_wire::client::ERROR_PREFIX;
 
 use crate::declaration::Declared;

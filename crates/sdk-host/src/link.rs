@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc as blocking};
 use std::time::Duration;
 
-use smr_app::Place;
-use smr_app::host::snapshot_reads::Abandoned;
-use smr_app::host::tentative::{ProcessReport, SlotMode};
+use smr_exec::host::processes::ProcessReport;
+use smr_exec::host::snapshot_reads::Abandoned;
+use smr_exec::host::tentative::SlotMode;
 use smr_proto::v1::from_host::Memory;
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::start::Handler;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Operation, Step};
+use smr_state::Place;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 

@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use smr_app::state::{Batch, Converted, Converter, Migration, State, Unconverted};
-use smr_app::{Context, Place};
 use smr_commands::json;
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::Context;
 use smr_proto::v1::migration::Change;
 use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Entry, Start, Step};
+use smr_state::{Batch, Converted, Converter, Migration, Place, State, Unconverted};
 use smr_wire::{ClientId, Timestamp};
 
 use crate::broken::Broken;

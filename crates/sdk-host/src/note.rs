@@ -24,7 +24,7 @@ pub(crate) fn log(note: Note<'_>) {
     match note {
         Note::Output(line) => info!(target: "application", %line),
         // The replica logs the failure of a command when its slot ends, with the verb.
-        Note::Failure(why) if smr_app::note_failure(why) => {}
+        Note::Failure(why) if smr_state::note_failure(why) => {}
         Note::Failure(why) => {
             warn!(target: "application", "the application failed");
             why.lines().take(LINES_MAX).for_each(|line| warn!(target: "application", "| {line}"));

@@ -7,9 +7,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use smr_app::host::processes::{Processes, Wanted};
-use smr_app::host::snapshot_reads::Abandoned;
-use smr_app::host::tentative::SlotMode;
+use smr_exec::host::processes::{Processes, Wanted};
+use smr_exec::host::snapshot_reads::Abandoned;
+use smr_exec::host::tentative::SlotMode;
 
 use crate::limits::ALONE_MAX;
 use crate::link::{Link, Load, Poller, Purpose, Recipe};

@@ -9,17 +9,17 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::UNIX_EPOCH;
 
-use smr_app::Origin;
-use smr_app::host::HostState;
-use smr_app::host::release::{Report, UnknownField, not_taken};
-use smr_app::state::{State, Unconverted, entry_name, is_event_key, stream_entry};
 use smr_commands::{Arguments, Call, Meaning};
 use smr_crypto::Digest;
+use smr_exec::Origin;
+use smr_exec::host::HostState;
+use smr_exec::host::release::{Report, UnknownField, not_taken};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::start::Handler;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{Container, Entry, Sample, Start};
+use smr_state::{State, Unconverted, entry_name, is_event_key, stream_entry};
 use smr_wire::Timestamp;
 use tokio::runtime::Handle;
 

@@ -5,17 +5,16 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
-use smr_app::declared::{self, Decoding, Executing};
-use smr_app::host::import;
-use smr_app::host::snapshot_reads::Abandoned;
-use smr_app::state::State;
-use smr_app::{Application, Context, Origin, Place, RestoreError};
 use smr_commands::form::Form;
 use smr_commands::{Arguments, Builds, Call, Handler, json};
+use smr_exec::declared::{self, Decoding, Executing};
+use smr_exec::host::snapshot_reads::Abandoned;
+use smr_exec::{Application, Context, Origin};
 use smr_proto::v1::memory::Outcome;
 use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Nothing, Start, Step, from_host, start};
+use smr_state::{Place, RestoreError, State, import};
 use smr_wire::client::{ERROR_PREFIX, is_error};
 use tokio::time::Instant;
 
@@ -113,7 +112,7 @@ impl Relay {
             if let Progress::Step(step) = smr_uds::compute_elsewhere(remote.progress(answer)).await
                 && matches!(step.end, Some(End::Reply(reply)) if is_error(&reply))
             {
-                smr_app::note_undecodable();
+                smr_state::note_undecodable();
             }
         }
     }

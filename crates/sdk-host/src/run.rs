@@ -5,15 +5,16 @@ mod query;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use smr_app::state::{
-    Cell, Index, JsonRange, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, VALUE_BYTES_MAX, Whole,
-};
-use smr_app::text::{Words, write_word};
-use smr_app::{Context, Origin, Timer};
 use smr_commands::{Call, json};
+use smr_exec::{Context, Origin};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::operation::Operation;
 use smr_proto::v1::{self, Entry, ListTimers, Scan, SetTimer, Spawn};
+use smr_state::text::{Words, write_word};
+use smr_state::{
+    Cell, Index, JsonRange, KEY_BYTES_MAX, Many, Sequence, State, Stream, Table, Timer, VALUE_BYTES_MAX,
+    Whole,
+};
 use smr_wire::Timestamp;
 use smr_wire::stream::EVENT_BYTES_MAX;
 

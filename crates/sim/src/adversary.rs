@@ -17,8 +17,6 @@ mod script;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use smr_app::CommandOutcome;
-use smr_app::state::Chunk;
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::lanes::{Certificate, Endorsement, Message as Lanes};
@@ -30,9 +28,11 @@ use smr_consensus::view_change_votes::ViewChangeVote;
 use smr_consensus::{Batch, Entry, Group, LocalReplica, Message as Ordering};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, IdentityKey, Verifier, dkg, merkle};
+use smr_exec::CommandOutcome;
 use smr_replica::message::PeerMessage;
 use smr_replica::system::{SYSTEM_COMMAND_BYTES_MAX, SystemCommand};
 use smr_replica::{Message, ReadmissionCertificate};
+use smr_state::Chunk;
 use smr_wire::client::FaultModel;
 use smr_wire::{
     Access, Call, Command, ConfigurationNumber, Outcome, ReplicaId, Request, RequestNumber, SessionId, Slot,

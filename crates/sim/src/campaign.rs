@@ -18,7 +18,7 @@ use crate::panics::caught;
 use crate::regions::Regions;
 use crate::rng::Rng;
 use crate::run::{Demand, Failure, Summary, check, summary};
-use crate::setting::{Kind, hasty_client};
+use crate::setting::{ANSWER_US, Kind, hasty_client};
 use crate::threshold::Scheme;
 use crate::trace::Trace;
 use crate::transfers::TRANSFERS;
@@ -27,10 +27,6 @@ use crate::world::{Setting, World, cramped_config, hasty_config};
 
 /// Simulated time during which faults occur, in microseconds.
 const CHAOS_US: u64 = 4_000_000;
-
-/// Simulated time after the last fault within which all commands must be answered. It covers several of the
-/// longest view changes.
-pub(crate) const ANSWER_US: u64 = 120_000_000;
 
 /// Simulated time after that within which all correct replicas must reach the same state.
 pub(crate) const CONVERGE_US: u64 = 30_000_000;

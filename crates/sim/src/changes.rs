@@ -13,11 +13,12 @@ use smr_replica::Phase;
 use smr_wire::client::FaultModel;
 
 use crate::adversary::Misdeed;
-use crate::campaign::{ANSWER_US, CONVERGE_US, Campaign};
+use crate::campaign::{CONVERGE_US, Campaign};
 use crate::observe::Violation;
 use crate::panics::caught;
 use crate::rng::Rng;
 use crate::run::{Demand, Failure, Summary, check, summary};
+use crate::setting::ANSWER_US;
 use crate::trace::Trace;
 use crate::transfers::TRANSFERS;
 use crate::world::faults::Fault;

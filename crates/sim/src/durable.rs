@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::{Effect, Found, Gate, Snapshot};
+use smr_state::Chunk;
 use smr_store::{CheckpointWriter, ChunkName, Chunks, Disk, OpenError, Store, StoreConfig, StoreError};
 use smr_wire::Slot;
 

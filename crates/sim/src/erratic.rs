@@ -17,10 +17,11 @@ pub(crate) mod build;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use smr_app::host::tentative::{Call, Root};
-use smr_app::state::{State, Table};
-use smr_app::{AnyHost, Application, Context, EventSink, Host, HostConfig, RestoreError};
+use smr_exec::host::tentative::Root;
+use smr_exec::{AnyHost, Application, Context, EventSink, Host, HostConfig};
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
+use smr_state::call::Call;
+use smr_state::{RestoreError, State, Table};
 
 use self::build::{Build, Rows};
 use crate::rng::Rng;

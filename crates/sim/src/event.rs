@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use smr_app::state::Taken;
 use smr_consensus::ProtocolName;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::system::SystemState;
 use smr_replica::{Event, Message, Snapshot, Timer};
+use smr_state::Taken;
 use smr_wire::frames::ClientFrame;
 use smr_wire::{ConfigurationNumber, FromContact, ReplicaId, Slot};
 

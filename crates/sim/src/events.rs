@@ -6,8 +6,8 @@
 //! | `emit WORD refuse` | the same, and is refused then |
 //! | `differ` | the number of its machine, which is a mistake |
 
-use smr_app::state::{State, Stream, StreamOptions};
-use smr_app::{AnyHost, Application, Context, EventSink, Host, HostConfig};
+use smr_exec::{AnyHost, Application, Context, EventSink, Host, HostConfig};
+use smr_state::{State, Stream, StreamOptions};
 
 use crate::rng::Rng;
 

@@ -5,15 +5,15 @@ mod preparation;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use smr_app::builtin::kv::{Kv, Limits};
-use smr_app::state::{Chunk, Section};
-use smr_app::{AnyHost, EventSink, Host, HostEvent, Strategy, builtin};
+use smr_builtins::kv::{Kv, Limits};
 use smr_consensus::LocalReplica;
 use smr_consensus::trusted_core::SoftwareCore;
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::{AnyHost, EventSink, Host, HostEvent, SlotResult, Strategy};
 use smr_replica::{
     Event, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
 };
+use smr_state::{Chunk, Section};
 use smr_uds::Seeded;
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
@@ -109,7 +109,7 @@ fn new_host(
     let (events, stalls) = (reported.clone(), reported.clone());
     let sink: EventSink = Arc::new(move |event| {
         let mut reported = lock(&events);
-        let stall = reported.stall.take_if(|_| matches!(event, HostEvent::Executed { .. }));
+        let stall = reported.stall.take_if(|_| matches!(event, HostEvent::Executed(_)));
         reported.events.push((event, stall));
     });
     let config = genesis.host_config_for(scheduling);
@@ -132,7 +132,8 @@ fn new_host(
         let host = Host::new(Kv::new(Limits::default()), config, sink);
         return Box::new(host.expect("the default settings are valid"));
     }
-    let application = builtin::find(&genesis.application).expect("simulations run built-in applications");
+    let application =
+        smr_builtins::find(&genesis.application).expect("simulations run built-in applications");
     application.start(config, sink).expect("the default settings are valid")
 }
 
@@ -278,10 +279,10 @@ impl Machine {
     }
 
     /// A report of the host, as the replica takes it.
-    pub(crate) fn event_of(&self, report: HostEvent) -> Event {
+    pub(crate) fn event_of(report: HostEvent) -> Event {
         match report {
-            HostEvent::Executed { slot, outcomes, late, results, words } => {
-                Event::Executed { slot, outcomes, late, results, words, end: self.host.take_end(slot) }
+            HostEvent::Executed(SlotResult { slot, outcomes, late, results, words, end }) => {
+                Event::Executed { slot, outcomes, late, results, words, end }
             }
             HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
             HostEvent::CheckpointFailed { slot, why } => {

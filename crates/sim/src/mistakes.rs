@@ -12,7 +12,7 @@ use smr_replica::{Phase, Status};
 use smr_wire::Slot;
 
 use self::advice::{Advice, advice};
-use crate::campaign::{ANSWER_US, Campaign};
+use crate::campaign::Campaign;
 use crate::check::journal::{check_effects, check_journal};
 use crate::erratic;
 use crate::history::{Ask, BankOp, Record};
@@ -20,6 +20,7 @@ use crate::observe::Violation;
 use crate::panics::caught;
 use crate::rng::Rng;
 use crate::run::Failure;
+use crate::setting::ANSWER_US;
 use crate::trace::Trace;
 use crate::world::World;
 

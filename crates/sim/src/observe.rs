@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use smr_app::host::tentative::SlotMode;
-use smr_app::{HostCommand, SlotWork};
 use smr_consensus::pbft::ViewChange;
 use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::{Config, EngineStatus};
 use smr_crypto::Digest;
+use smr_exec::host::tentative::SlotMode;
+use smr_exec::{HostCommand, SlotWork};
 use smr_replica::sessions::Key;
 use smr_wire::client::{CommandId, Outcome};
 use smr_wire::{ClientId, ConfigurationNumber, SessionId, Slot, Timestamp, View};
@@ -492,8 +492,8 @@ pub(crate) fn is_unique(HostCommand { command, .. }: &HostCommand) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use smr_app::SlotRules;
     use smr_crypto::PublicKey;
+    use smr_exec::SlotRules;
 
     fn work(slot: u64, text: &str) -> SlotWork {
         let caller = ClientId(PublicKey([1; 32]));

@@ -4,15 +4,14 @@
 //!   order --> a disturbance at some phase --> all replicas serve with one program --> audit --> next order
 //! ```
 
-use smr_app::host::swap::Migrating;
 use smr_consensus::ProtocolName;
+use smr_exec::host::swap::Migrating;
 use smr_replica::settings::CONFIRM;
 use smr_replica::staging::{Process, StagePlan};
 use smr_replica::{AgreedSettings, Phase, Replica, Scheduling, Status};
 use smr_wire::client::FaultModel;
 
 use crate::Misdeed;
-use crate::campaign::ANSWER_US;
 use crate::check::journal::check_journal;
 use crate::erratic::build::{Build, Defect};
 use crate::erratic::{TIMER, VERSIONED, VERSIONED_ATOMIC};
@@ -22,6 +21,7 @@ use crate::network::Weather;
 use crate::observe::Violation;
 use crate::panics::caught;
 use crate::rng::Rng;
+use crate::setting::ANSWER_US;
 use crate::trace::Trace;
 use crate::world::{Setting, World};
 

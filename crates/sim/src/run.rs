@@ -4,7 +4,7 @@
 use smr_replica::status::Phase;
 
 use crate::check::bank::check_bank;
-use crate::check::linear;
+use crate::check::kv::check_kv;
 use crate::check::transfers::check_transfers;
 use crate::observe::Violation;
 use crate::times::Times;
@@ -82,7 +82,7 @@ pub(crate) fn check(world: &mut World, demand: Demand, steps: u64) -> Result<(),
     if world.setting().application == TRANSFERS {
         check_transfers(history).map_err(Violation::Linearizability)?;
     } else {
-        linear::check_kv(history).map_err(|why| Violation::Linearizability(why.to_string()))?;
+        check_kv(history).map_err(|why| Violation::Linearizability(why.to_string()))?;
     }
     converge(world, demand, steps)
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::state::Chunk;
 use smr_consensus::{Config as OrderingConfig, ProtocolName};
 use smr_replica::initial_state::InitialState;
 use smr_replica::{Config, Scheduling};
+use smr_state::Chunk;
 use smr_wire::{ReplicaId, Timestamp};
 
 use crate::adversary::Misdeed;
@@ -174,3 +174,7 @@ pub fn hasty_client() -> smr_client::Config {
         ..smr_client::Config::default()
     }
 }
+
+/// Simulated time after the last fault within which all commands must be answered. It covers several of the
+/// longest view changes.
+pub(crate) const ANSWER_US: u64 = 120_000_000;

@@ -9,8 +9,8 @@
 //!
 //! The numbers name the serial order, so [`crate::check::transfers`] needs no search.
 
-use smr_app::state::{Counter, State, Table};
-use smr_app::{AnyHost, Application, Context, EventSink, Host, HostConfig};
+use smr_exec::{AnyHost, Application, Context, EventSink, Host, HostConfig};
+use smr_state::{Counter, State, Table};
 
 use crate::rng::Rng;
 

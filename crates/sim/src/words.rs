@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::SlotWork;
 use smr_client::Report;
 use smr_consensus::decision::{Decides, Decision};
 use smr_consensus::lanes::{Message as Lanes, beginning};
@@ -14,6 +13,7 @@ use smr_consensus::view_change_votes::ViewChangeVote;
 use smr_consensus::{Batch, Entry, EntryBody, Message as Ordering};
 use smr_crypto::Digest;
 use smr_crypto::dkg;
+use smr_exec::SlotWork;
 use smr_replica::effect::Observation;
 use smr_replica::message::PeerMessage;
 use smr_replica::replies::Statement;

@@ -2,7 +2,7 @@
 
 use smr_consensus::ProtocolName::{self, Ebawa, Mencius, Minbft, Paxos, Pbft};
 use smr_consensus::absences::{Absence, REPORT_MS};
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::rng::Rng;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;

@@ -3,7 +3,7 @@
 use smr_consensus::ProtocolName::{self, Ebawa, Mencius, Minbft, Paxos, Pbft, Solo};
 use smr_crypto::Digest;
 use smr_replica::{Config, Phase};
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::trace::Trace;
 use smr_sim::world::{Setting, World};
 

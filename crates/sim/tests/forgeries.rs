@@ -7,7 +7,7 @@ mod replies;
 use smr_consensus::ProtocolName;
 use smr_replica::Scheduling;
 use smr_sim::Misdeed;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::event::Letter;
 use smr_sim::history::Ask;
 use smr_sim::trace::Trace;

@@ -1,7 +1,7 @@
 //! A member hands over to its successor, while another machine dies for good at some moment of that.
 
 use smr_consensus::ProtocolName;
-use smr_sim::check::linear;
+use smr_sim::check::kv::check_kv;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::members::Seat;
@@ -52,7 +52,7 @@ fn survives(protocol: ProtocolName, moment: usize, seed: u64, after_loss: fn(&mu
     let (epoch, now) = world.replica(size).group_key().expect("it serves");
     assert_eq!((epoch, now.service_key, world.status(size).share), (Epoch(2), key, true), "{what}");
     assert_eq!(world.clients().unknown(), 0, "{what}");
-    linear::check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{what}: {why}"));
+    check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{what}: {why}"));
 }
 
 fn all_survive(seeds: u64) {

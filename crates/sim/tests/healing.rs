@@ -4,16 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::state::SOUND_WITHIN_CUTS;
 use smr_consensus::ProtocolName;
 use smr_replica::{Config, Halt, Phase};
 use smr_sim::Misdeed;
-use smr_sim::check::linear;
+use smr_sim::check::kv::check_kv;
 use smr_sim::erratic::ERRATIC;
 use smr_sim::history::{Ask, BankOp};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
 use smr_sim::world::{Setting, World};
+use smr_state::SOUND_WITHIN_CUTS;
 
 const VICTIM: usize = 2;
 
@@ -69,8 +69,7 @@ fn flip(protocol: ProtocolName, seed: u64) -> Option<u64> {
     while all.iter().any(|machine| stand(&world, *machine) != stand(&world, 0)) {
         run(&mut world);
     }
-    linear::check_kv(world.clients().history())
-        .unwrap_or_else(|why| panic!("{protocol}, seed {seed}: {why}"));
+    check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{protocol}, seed {seed}: {why}"));
     found
 }
 
@@ -140,7 +139,7 @@ fn false_alarms_change_no_reply_and_bring_few_checkpoints() {
         }
         assert_eq!(stable.range(1..).count(), 3, "{protocol}: {stable:?}");
         assert!(world.clients().history().iter().all(|record| record.answer.is_some()), "{protocol}");
-        linear::check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{protocol}: {why}"));
+        check_kv(world.clients().history()).unwrap_or_else(|why| panic!("{protocol}: {why}"));
     }
 }
 

@@ -4,7 +4,7 @@
 
 use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Paxos, Pbft};
 use smr_sim::check::bank::check_bank;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::erratic::ERRATIC;
 use smr_sim::history::{Ask, BankOp};
 use smr_sim::trace::Trace;

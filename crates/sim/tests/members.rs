@@ -8,7 +8,7 @@ use smr_replica::system::SystemState;
 use smr_replica::{Effect, Event, Input, Timer};
 use smr_sim::Campaign;
 use smr_sim::changes::Changes;
-use smr_sim::check::linear;
+use smr_sim::check::kv::check_kv;
 use smr_sim::network::Weather;
 use smr_sim::rng::Rng;
 use smr_sim::trace::Trace;
@@ -102,7 +102,7 @@ fn changes(protocol: ProtocolName, durable: bool, days: Days, seed: u64, groups:
     assert!(days == Days::Bad || !world.clients().are_done(), "the load ended before the changes");
     run_until(&mut world, "all is answered", &|world| world.clients().are_done());
     assert_eq!(world.clients().unknown(), 0, "{protocol}, seed {seed}");
-    let linear = linear::check_kv(world.clients().history());
+    let linear = check_kv(world.clients().history());
     linear.unwrap_or_else(|why| panic!("{protocol}, seed {seed}: {why}"));
 }
 

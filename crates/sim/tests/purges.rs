@@ -2,7 +2,7 @@
 
 use smr_consensus::ProtocolName::{self, Ebawa, Minbft, Paxos, Pbft};
 use smr_replica::AgreedSettings;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::history::Ask;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use smr_consensus::ProtocolName;
 use smr_replica::Phase;
 use smr_sim::Campaign;
-use smr_sim::check::linear;
+use smr_sim::check::kv::check_kv;
 use smr_sim::network::Weather;
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -62,7 +62,7 @@ fn each_forgets_once(protocol: ProtocolName, durable: bool, seed: u64) {
         world.clients().are_done() && (0..size).all(|machine| stands(world, machine) == stands(world, 0))
     };
     run_until("everything is answered", &is_over, None);
-    let linear = linear::check_kv(world.clients().history());
+    let linear = check_kv(world.clients().history());
     linear.unwrap_or_else(|why| panic!("{protocol}, seed {seed}: {why}"));
 }
 

@@ -7,7 +7,7 @@ use smr_consensus::ProtocolName;
 use smr_replica::config::IDLE_MS;
 use smr_replica::witness::{Accepted, DifferenceKind};
 use smr_replica::{Config, Phase};
-use smr_sim::check::linear;
+use smr_sim::check::kv::check_kv;
 use smr_sim::history::{Ask, BankOp, Op};
 use smr_sim::trace::Trace;
 use smr_sim::world::faults::Fault;
@@ -107,7 +107,7 @@ impl Service {
 
     fn has_kept_its_history(&mut self) {
         self.agrees();
-        linear::check_kv(self.world.clients().history()).unwrap_or_else(|why| panic!("{}: {why}", self.what));
+        check_kv(self.world.clients().history()).unwrap_or_else(|why| panic!("{}: {why}", self.what));
     }
 
     /// Sends commands of the clients, and checks that none is answered.

@@ -3,7 +3,7 @@
 
 use smr_consensus::ProtocolName;
 use smr_replica::Scheduling;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::check::transfers::check_transfers;
 use smr_sim::history::Record;
 use smr_sim::observe::Violation;

@@ -9,10 +9,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use smr_app::declared::{Declared, Executing};
-use smr_app::state::Stream;
-use smr_app::{Context, Origin};
 use smr_commands::{Arguments, Call, DroppedFields, Others};
+use smr_exec::declared::{Declared, Executing};
+use smr_exec::{Context, Origin};
+use smr_state::Stream;
 use smr_wire::web::Allow;
 
 use handler::Erased;

@@ -128,17 +128,16 @@ pub use smr_wire::{ClientId, Timestamp};
 #[cfg(feature = "service")]
 pub use commands::{Command, Commands, Handler, Refusal};
 #[cfg(feature = "service")]
-pub use smr_app::declared::{Declared, Origin};
+pub use smr_exec::declared::{Declared, Origin};
 #[cfg(feature = "service")]
-pub use smr_app::state::{
+pub use smr_exec::{Application, Context, Rng, TimerError, TimerView, Unavailable, User};
+#[cfg(feature = "service")]
+pub use smr_state::{
     Cell, Counter, Index, Migration, Page, Paging, PagingError, Query, Sequence, State, Stream,
     StreamOptions, Table,
 };
 #[cfg(feature = "service")]
-pub use smr_app::{
-    Application, Context, RestoreError, Rng, Timer, TimerError, TimerState, TimerView, Unavailable, User,
-    text,
-};
+pub use smr_state::{RestoreError, Timer, TimerState, text};
 #[cfg(feature = "service")]
 pub use smr_uds::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};
 

@@ -91,12 +91,12 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use smr_app::host::HostState;
-use smr_app::host::release::Driven as _;
-use smr_app::state::Chunk;
-use smr_app::{Application, CommandOutcome, HostCommand, SlotRules, SlotWork};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::host::HostState;
+use smr_exec::host::release::Driven as _;
+use smr_exec::{Application, CommandOutcome, HostCommand, SlotRules, SlotWork};
 use smr_replica::config::COMMAND_BYTES_MAX;
+use smr_state::Chunk;
 use smr_trial::interleavings::{Checker, Schedule};
 use smr_trial::local::{Fresh, LocalReplica, Outcomes};
 use smr_trial::{Caller, Event};
@@ -205,7 +205,7 @@ impl<A: Application> Service<A> {
         self.call_as(caller, smr_commands::form::named(verb, object))
     }
 
-    /// Executes a command of this client or [visitor](Service::sign_in), which [`smr_app::Context::caller`]
+    /// Executes a command of this client or [visitor](Service::sign_in), which [`smr_exec::Context::caller`]
     /// returns.
     ///
     /// # Panics
@@ -233,7 +233,7 @@ impl<A: Application> Service<A> {
     ) -> Vec<Reply> {
         let command = |(caller, command): (ClientId, C)| self.command_of(caller, command.as_ref());
         let commands: Vec<HostCommand> = calls.into_iter().map(command).collect();
-        if self.replicas[0].host().due().is_some_and(|due| due <= self.now) {
+        if self.replicas[0].host().observe().due().is_some_and(|due| due <= self.now) {
             self.execute(Vec::new());
         }
         let bytes_max = self.command_bytes_max as usize;
@@ -246,15 +246,15 @@ impl<A: Application> Service<A> {
         commands.iter().map(reply).collect()
     }
 
-    /// Lets this agreed time pass. Executes the commands that [`smr_app::Context::after`] delayed until then,
-    /// and ends waits with a limit.
+    /// Lets this agreed time pass. Executes the commands that [`smr_exec::Context::after`] delayed until
+    /// then, and ends waits with a limit.
     ///
     /// # Panics
     /// As [`Service::call`].
     pub fn pass(&mut self, time: Duration) {
         let time_ms = u64::try_from(time.as_millis()).expect("a time that a test can wait for");
         let end = self.now.plus_ms(time_ms);
-        while let Some(due) = self.replicas[0].host().due().filter(|due| *due <= end) {
+        while let Some(due) = self.replicas[0].host().observe().due().filter(|due| *due <= end) {
             self.now = self.now.max(due);
             self.execute(Vec::new());
         }
@@ -280,9 +280,9 @@ impl<A: Application> Service<A> {
     }
 
     /// The timers and spawned commands that have ended with a fault, by time. Their
-    /// [states](smr_app::TimerState::reason) have the reasons.
+    /// [states](smr_state::TimerState::reason) have the reasons.
     #[must_use]
-    pub fn parked(&self) -> Vec<smr_app::Timer> {
+    pub fn parked(&self) -> Vec<smr_state::Timer> {
         let state = self.checkpoint.as_ref().and_then(|chunks| HostState::read(chunks).ok());
         state.map(|(state, _)| state.parked_timers().collect()).unwrap_or_default()
     }
@@ -336,7 +336,7 @@ impl<A: Application> Service<A> {
     /// Panics at a lost update or a deadlock. `before` is the previous checkpoint, if there is one.
     fn check(&mut self, before: Option<Vec<Chunk>>, work: &SlotWork) {
         let started = self.replicas[0].take_started();
-        if self.replicas[0].host().is_atomic() || !self.checker.wants(work, &started) {
+        if self.replicas[0].host().observe().is_atomic() || !self.checker.wants(work, &started) {
             return;
         }
         let initial = || or_panic(LocalReplica::seeded((self.make)(), Schedule::Auto, 1).checkpoint(Slot(0)));
@@ -377,7 +377,7 @@ impl Reply {
     fn of(outcome: Option<CommandOutcome>) -> Reply {
         match outcome {
             Some(CommandOutcome::Answer(bytes)) => {
-                smr_app::declared::decode(bytes).map_or_else(Reply::Fault, Reply::Answer)
+                smr_exec::declared::decode(bytes).map_or_else(Reply::Fault, Reply::Answer)
             }
             Some(CommandOutcome::Fault(fault)) => Reply::Fault(fault.to_string()),
             None => Reply::Waits,

@@ -103,7 +103,7 @@ fn only_a_timer_gives_a_private_command() {
 
 #[test]
 fn an_application_without_declarations_gets_no_marked_command() {
-    let mut kv = Service::new(|| smr_app::builtin::kv::Kv::new(smr_app::builtin::kv::Limits::default()));
+    let mut kv = Service::new(|| smr_builtins::kv::Kv::new(smr_builtins::kv::Limits::default()));
     for command in [form::CATALOG.to_vec(), form::named("size", "{}")] {
         assert_eq!(kv.call(command), "error: the application declares no commands");
     }

@@ -63,7 +63,7 @@ fn main() -> ExitCode {
 fn measure(service_cores: &[usize], gateway_cores: &[usize]) {
     confine(service_cores);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
-    let home = smr_cloud::private_temporary().tempdir().expect("a directory");
+    let home = smr_records::privacy::private_temporary().tempdir().expect("a directory");
     let (home, program) = (home.path(), std::env::current_exe().expect("this program"));
     let wish = "wish = { faults = 1, against = 'crash' }\nprotocol.name = 'paxos'\naccess.clients = 'all'";
     let description = format!("name = 'seats'\napplication.program = '{}'\n{wish}", program.display());

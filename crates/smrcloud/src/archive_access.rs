@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf, absolute};
 
 use clap::Args;
 use smr_archive::{Access, Archive, Location, Store, Until};
-use smr_cloud::point_in_time::parse_until;
+use smr_recovery::point_in_time::parse_until;
 
 use crate::output::Trouble;
 use crate::passphrase::Passphrase;
@@ -84,7 +84,7 @@ fn of_service(name: &str) -> Result<(Location, Access, Option<PathBuf>), Trouble
         Trouble::new(format!("{name} has no archive"))
             .help("`to` in [backups] of its description gives it one. An earlier archive is named by its bucket or folder")
     })?;
-    let target = smr_cloud::archiver::Target::of(&dir, &record, policy).map_err(Trouble::new)?;
+    let target = smr_recovery::archiver::Target::of(&dir, &record, policy).map_err(Trouble::new)?;
     Ok((target.location, target.access, Some(target.passphrase_file)))
 }
 

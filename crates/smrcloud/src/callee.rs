@@ -4,12 +4,13 @@
 use std::path::Path;
 
 use serde::{Deserialize, Deserializer, Serialize};
-use smr_app::builtin::{self, Builtin};
-use smr_cloud::provider::ProviderError;
-use smr_cloud::service::ServiceError;
-use smr_cloud::{Record, needs_help};
+use smr_builtins::Builtin;
+use smr_cloud::needs_help;
+use smr_machines::ProviderError;
 use smr_plan::planner::LIMITS;
 use smr_plan::{Application, ServiceName};
+use smr_records::record::Record;
+use smr_records::service::ServiceError;
 use smr_text::untrusted::one_line;
 use smr_wire::Descriptor;
 
@@ -89,7 +90,7 @@ impl Callee {
     /// The built-in application of the service, if it is known.
     pub(crate) fn builtin(&self) -> Option<&'static Builtin> {
         match &self.application {
-            Some(Application::Builtin(name)) => builtin::find(name),
+            Some(Application::Builtin(name)) => smr_builtins::find(name),
             _ => None,
         }
     }

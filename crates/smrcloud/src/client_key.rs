@@ -7,9 +7,10 @@ use std::fs::File;
 use std::path::Path;
 
 use rustix::fs::{FsWord, StatVfsMountFlags, fstatfs, fstatvfs};
-use smr_cloud::{Home, Owner};
 use smr_crypto::{Digest, IdentityKey};
 use smr_os::files;
+use smr_records::service::Home;
+use smr_records::web::Owner;
 use smr_text::problem::SECRET_KEY_PREFIX;
 use smr_transport::tls::system_seed;
 use smr_wire::Descriptor;

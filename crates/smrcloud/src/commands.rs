@@ -15,6 +15,7 @@ mod audit;
 mod backup;
 mod backups;
 mod bench;
+mod builds;
 mod calibrate;
 mod call;
 mod change_words;

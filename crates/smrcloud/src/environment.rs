@@ -9,8 +9,9 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use smr_cloud::{Record, RecordStore};
 use smr_plan::{Application, BackupSchedule, BackupTarget, Blueprint, PlaceKind};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
 
 use crate::output::Trouble;
 use crate::services::{self, TPM};

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use smr_cloud::backup::Unopened;
 use smr_os::files;
+use smr_recovery::backup::Unopened;
 
 use crate::input;
 use crate::output::Trouble;

@@ -5,8 +5,12 @@ use std::path::{Path, PathBuf};
 pub(crate) use smr_admin::operations::status::ASK_TIMEOUT;
 use smr_admin::operations::status::unfinished_rescue;
 use smr_client::{Client, Config};
-use smr_cloud::{DeployOptions, Home, Places, Record, RecordStore, ServiceDir};
+use smr_machines::Places;
 use smr_plan::ServiceName;
+use smr_records::options::DeployOptions;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use smr_wire::Descriptor;
 
 use crate::client_key::ClientKey;

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 
+use smr_admin::operations::supervise::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -60,9 +61,9 @@ impl Stop {
         self.0.borrow().is_some()
     }
 
-    /// Whether the first signal was SIGTERM, which every process gets when its machine shuts down.
-    pub(crate) fn is_shutdown(&self) -> bool {
-        *self.0.borrow() == Some(SignalKind::terminate())
+    /// The first signal, once this command is asked to end.
+    pub(crate) fn signal(&self) -> Signal {
+        if *self.0.borrow() == Some(SignalKind::terminate()) { Signal::Shutdown } else { Signal::Interrupt }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::{EventSink, HostConfig};
+use smr_exec::{EventSink, HostConfig};
 use smr_sdk_host::{Launch, Link, Note, Remote, StartError};
 use smr_trial::server::{Hosted, Process};
 use smr_trial::{Endless, NotStarted};
@@ -45,7 +45,7 @@ fn show_note(note: Note<'_>) {
     match note {
         Note::Output(line) => output::to_stderr(line),
         Note::Failure(why) => {
-            let _ = smr_app::note_failure(&smr_sdk_host::summary(why));
+            let _ = smr_state::note_failure(&smr_sdk_host::summary(why));
             output::to_stderr(&format!("the command failed: {}", why.trim_end()));
         }
         Note::Restart(why) => output::to_stderr(&format!("starting a new process: {why}")),

@@ -1,4 +1,4 @@
-//! Checks the architecture: crates import only from lower floors, the modules of a crate form no circle, and
+//! Checks the architecture: crates import only from lower floors, the modules of a folder form no circle, and
 //! some names occur only in certain crates.
 
 mod imports;
@@ -15,22 +15,13 @@ const ARCHITECTURE: &str = include_str!("../../../docs/internals/architecture.md
 const MAP_LINES_MAX: usize = 40;
 const MAP_COLUMNS_MAX: usize = 120;
 
+/// A larger crate is split, so that one person can read it and cargo can compile its parts separately.
+const CRATE_LINES_MAX: usize = 25_000;
+
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later
 /// layers.
 const LAYERS: &[(&str, &[&[&str]])] = &[
-    (
-        "cloud",
-        &[
-            &["recovery"],
-            &["commands"],
-            &["supervisor"],
-            &["reconciler"],
-            &["planner", "salvage"],
-            &["inventory"],
-            &["state"],
-            &["provider"],
-        ],
-    ),
+    ("cloud", &[&["commands"], &["supervisor"], &["reconciler"], &["planner", "salvage"], &["inventory"]]),
     (
         "replica",
         &[
@@ -59,6 +50,13 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["clock"],
         ],
     ),
+];
+
+/// The folders whose modules still form a circle. The list only shrinks.
+const WITH_CIRCLES: &[&str] = &[
+    "node/src/admin",
+    "replica/src/replica",
+    "replica/src/state",
 ];
 
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
@@ -164,6 +162,17 @@ fn the_code_map_fits_one_screen() {
 }
 
 #[test]
+fn no_crate_is_too_large_without_its_tests() {
+    for name in floors().into_keys() {
+        let (src, mut files) = (crates().join(name).join("src"), Vec::new());
+        sources(&src, &mut files);
+        files.retain(|file| !file.strip_prefix(&src).is_ok_and(|it| it.to_string_lossy().contains("tests")));
+        let lines: usize = files.iter().map(|file| without_tests(&read(file)).lines().count()).sum();
+        assert!(lines <= CRATE_LINES_MAX, "{name} has {lines} lines without its tests: split it");
+    }
+}
+
+#[test]
 fn only_smr_is_listed_as_stable() {
     let page = read(&crates().join("../docs/reference/stability.md"));
     let is_listed = |name: &&str| page.contains(&format!("(../../crates/{name}/src/lib.rs)"));
@@ -195,27 +204,18 @@ fn every_crate_stands_on_a_floor_and_imports_point_down() {
 }
 
 #[test]
-fn the_modules_of_a_crate_form_no_circle() {
+fn the_modules_of_a_folder_form_no_circle() {
+    let mut found = BTreeMap::new();
     for name in floors().into_keys() {
-        let imports = Imports::of(&crates().join(name).join("src"));
-        let circles = imports.in_circles();
-        assert!(circles.is_empty(), "in {name}, these imports form a circle:\n{}", circles.join("\n"));
+        for (folder, imports) in Imports::of(&crates().join(name).join("src")).in_circles() {
+            found.insert(format!("{name}/src/{folder}"), imports.join("\n"));
+        }
     }
-}
-
-#[test]
-fn the_files_of_the_state_and_of_the_inventory_form_no_circle() {
-    for (src, module) in
-        [("app-core/src", "state"), ("app-core/src", "state/events"), ("cloud/src", "inventory")]
-    {
-        let imports = Imports::inside(&crates().join(src), module);
-        let circles = imports.in_circles();
-        assert!(
-            circles.is_empty(),
-            "in {src}/{module}, these imports form a circle:\n{}",
-            circles.join("\n")
-        );
+    for folder in WITH_CIRCLES {
+        assert!(found.remove(*folder).is_some(), "{folder} has no circle: remove it from the list");
     }
+    let circles = Vec::from_iter(found.iter().map(|(folder, imports)| format!("in {folder}:\n{imports}")));
+    assert!(circles.is_empty(), "these imports form circles\n{}", circles.join("\n"));
 }
 
 #[test]

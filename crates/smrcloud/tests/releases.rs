@@ -17,12 +17,12 @@ use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Trial};
 use rustix::process::{Pid, Signal, kill_process};
-use smr_app::state::{State, Table};
-use smr_app::{Application, Context};
 use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
+use smr_exec::{Application, Context};
 use smr_node::program::digest;
 use smr_node::serve::PublicFile;
+use smr_state::{State, Table};
 use smr_wire::Descriptor;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -238,7 +238,7 @@ impl Drop for Site {
 
 impl Site {
     fn new() -> Site {
-        let dir = smr_cloud::private_temporary().tempdir().unwrap();
+        let dir = smr_records::privacy::private_temporary().tempdir().unwrap();
         let description = "name = \"clinic\"\naccess.clients = \"all\"\n[application]\nprogram = \"built\"\nfuzz = \"off\"\n[wish]\nfaults = 1\nagainst = \"crash\"\n";
         std::fs::write(dir.path().join("clinic.toml"), description).unwrap();
         Site(dir)

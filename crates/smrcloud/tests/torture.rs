@@ -25,7 +25,8 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use smr_node::misbehave::Misbehaviour;
-use smr_sim::check::linear::{NotLinear, check_kv};
+use smr_sim::check::kv::check_kv;
+use smr_sim::check::linear::NotLinear;
 
 use run::{Run, Settings};
 

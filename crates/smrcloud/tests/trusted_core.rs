@@ -68,7 +68,8 @@ impl Deployed {
     }
 
     fn described(text: &str, arguments: &[&str]) -> (Deployed, Output) {
-        let deployed = Deployed { home: smr_cloud::private_temporary().tempdir().expect("a directory") };
+        let deployed =
+            Deployed { home: smr_records::privacy::private_temporary().tempdir().expect("a directory") };
         let description = deployed.home.path().join("service.toml");
         fs::write(&description, text).expect("a description");
         let up = ["up", &description.display().to_string(), "--detach", "--no-supervisor"];

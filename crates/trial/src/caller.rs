@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use smr_app::HostCommand;
 use smr_crypto::PublicKey;
+use smr_exec::HostCommand;
 use smr_wire::ClientId;
 use smr_wire::web::{Identity, Visitor};
 

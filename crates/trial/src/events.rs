@@ -4,8 +4,8 @@
 //! the stream has trimmed since.
 
 use serde::Serialize;
-use smr_app::state::is_event_key;
-use smr_app::{CommandResult, Write};
+use smr_exec::CommandResult;
+use smr_state::{Write, is_event_key};
 use smr_wire::stream::Record;
 
 /// An event of a stream.

@@ -13,10 +13,10 @@ mod search;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, CommandResult, HostCommand, HostConfig, LateOutcome, Place, SlotWork};
+use smr_exec::{CommandOutcome, CommandResult, HostCommand, HostConfig, LateOutcome, SlotWork};
 use smr_replica::config::Config;
 use smr_replica::scheduling::Scheduling;
+use smr_state::{Chunk, Place};
 
 pub use anomaly::{Anomaly, Kind};
 use search::{Search, Verdict};

@@ -8,13 +8,14 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::host::release::Driven;
-use smr_app::host::release::driver::{Driver, Inbox};
-use smr_app::state::{Chunk, Section};
-use smr_app::{
-    AnyHost, Application, CommandOutcome, CommandResult, Host, HostEvent, LateOutcome, SlotWork, Strategy,
+use smr_exec::host::release::Driven;
+use smr_exec::host::release::driver::{Driver, Inbox};
+use smr_exec::{
+    AnyHost, Application, CommandOutcome, CommandResult, Host, HostEvent, LateOutcome, SlotResult, SlotWork,
+    Strategy,
 };
 use smr_replica::config::ENDLESS_MS;
+use smr_state::{Chunk, Section};
 use smr_wire::Slot;
 
 use crate::events::Event;
@@ -60,7 +61,7 @@ impl LocalReplica {
 
     fn observing(driver: Driver, runs: Runs) -> LocalReplica {
         let observer = Arc::new(Observer::default());
-        driver.host().measure(observer.clone());
+        driver.host().observe().measure(observer.clone());
         LocalReplica { driver, runs, observer }
     }
 
@@ -72,7 +73,9 @@ impl LocalReplica {
         self.observer.clear();
         self.host().execute(work).map_err(|error| Stall::Failed(error.to_string()))?;
         let event = self.wait()?;
-        let HostEvent::Executed { outcomes, mut late, .. } = event else { unreachable!("{event:?}") };
+        let HostEvent::Executed(SlotResult { outcomes, mut late, .. }) = event else {
+            unreachable!("{event:?}")
+        };
         late.retain(|late| !late.is_push());
         Ok(Outcomes { outcomes, late })
     }
@@ -139,7 +142,7 @@ impl LocalReplica {
                 "the command never ends: it waits for something that no command gives".to_owned(),
             )),
             Runs::OnThreads => {
-                let before = std::mem::replace(&mut computing, host.computing());
+                let before = std::mem::replace(&mut computing, host.observe().computing());
                 unchanged_ms = if before == computing { unchanged_ms + LOOK_MS } else { 0 };
                 let command = computing.first().filter(|_| unchanged_ms >= ENDLESS_MS)?;
                 Some(Stall::Endless(Endless { place: command.place.clone(), crashes: false }))

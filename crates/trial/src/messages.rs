@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, CommandResult, LateOutcome, Place, SlotWork};
 use smr_crypto::Digest;
+use smr_exec::{CommandOutcome, CommandResult, LateOutcome, SlotWork};
+use smr_state::{Chunk, Place};
 use smr_wire::{Slot, Timestamp};
 
 use crate::interleavings::Started;
@@ -45,7 +45,7 @@ pub(crate) enum Request {
     Close {
         time_limit_ms: u64,
     },
-    /// This and the next ones are the functions of [`smr_app::host::release`], with their results.
+    /// This and the next ones are the functions of [`smr_exec::host::release`], with their results.
     FirstToReverse(Vec<Chunk>),
     Reverse {
         state: StateAt,

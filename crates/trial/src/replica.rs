@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use borsh::BorshDeserialize;
-use smr_app::SlotWork;
-use smr_app::state::Chunk;
+use smr_exec::SlotWork;
+use smr_state::Chunk;
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::{NotStarted, TrialError};

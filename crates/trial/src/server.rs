@@ -11,8 +11,8 @@ use std::time::Duration;
 use std::{env, panic, thread};
 
 use borsh::BorshDeserialize;
-use smr_app::host::release::driver::Inbox;
-use smr_app::{AnyHost, Application, EventSink, Host, HostConfig};
+use smr_exec::host::release::driver::Inbox;
+use smr_exec::{AnyHost, Application, EventSink, Host, HostConfig};
 
 use crate::error::NotStarted;
 use crate::interleavings::Schedule;
@@ -64,7 +64,7 @@ pub fn serve(start: impl FnOnce(HostConfig, EventSink) -> Result<Hosted, NotStar
     let schedule = if is_sequential { Schedule::Sequential } else { Schedule::Auto };
     let inbox = Inbox::default();
     let started = start(schedule.host_config(), inbox.sink()).and_then(|Hosted { name, host, process }| {
-        let hello = Hello { name, is_atomic: host.is_atomic(), has_process: process.is_some() };
+        let hello = Hello { name, is_atomic: host.observe().is_atomic(), has_process: process.is_some() };
         Ok((hello, LocalReplica::threaded(host, inbox, process).map_err(NotStarted::new)?))
     });
     match answer_all(started) {
@@ -107,7 +107,7 @@ fn requests(socket: UnixStream) -> mpsc::Receiver<Request> {
 fn note_panics() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
-        let _ = smr_app::note_failure(&panic.to_string().replace('\n', " "));
+        let _ = smr_state::note_failure(&panic.to_string().replace('\n', " "));
         print(panic);
     }));
 }

@@ -13,11 +13,10 @@ mod stopwatch;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use smr_app::host::HostState;
-use smr_app::host::with_time;
-use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, HostCommand, SlotRules, SlotWork, Timer, Write};
 use smr_crypto::Digest;
+use smr_exec::host::{HostState, with_time};
+use smr_exec::{CommandOutcome, HostCommand, SlotRules, SlotWork};
+use smr_state::{Chunk, Timer, Write};
 use smr_wire::{Slot, Timestamp};
 
 use crate::error::TrialError;

@@ -5,14 +5,12 @@
 //! - [`Workers`]: threads that poll them, as many as there are cores for them;
 //! - [`Seeded`]: the caller's thread, which picks the next task by a seed.
 
-pub(crate) mod away;
 pub(crate) mod current;
 mod gate;
 mod helping;
 pub(crate) mod returned;
 mod seeded;
 pub(crate) mod shared;
-pub(crate) mod stand;
 mod workers;
 
 use std::future::Future;
@@ -22,8 +20,8 @@ use std::sync::Arc;
 use crate::config::{BadConfig, Config};
 use crate::core::{Core, NotSuspended, Resume};
 use crate::task::{Job, Sink, TaskEnd};
+use shared::stand::Kind;
 use shared::{Admission, Shared};
-use stand::Kind;
 
 pub use current::without_task;
 pub use helping::poll_woken;

@@ -10,6 +10,7 @@
 mod comparison;
 mod figures;
 mod machine;
+mod numbers;
 mod page;
 mod peer;
 mod plot;

@@ -2,12 +2,13 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use smr_cloud::Deployed;
 use smr_cloud::releases::is_staged;
 use smr_cloud::users::bind_to_token;
-use smr_cloud::{DeployOptions, Deployed, ProgramSource};
 use smr_crypto::PublicKey;
 use smr_offer_state::{Answer, Role};
 use smr_plan::Clients;
+use smr_records::options::{DeployOptions, ProgramSource};
 
 use super::apply::{self, Apply};
 use crate::error::Error;

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::io::Write;
 use std::path::Path;
 
-use smr_cloud::backup::{BackedUp, Protection, Step, backup};
 use smr_offer_state::Answer;
+use smr_recovery::backup::{BackedUp, Protection, Step, backup};
 use smr_text::replicas::listed;
 
 use crate::error::Error;

@@ -3,8 +3,8 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::brake::{BrakeError, PauseAction, PauseReport, TimeReport, pause, resume, set_time};
 use smr_offer_state::{Answer, Role};
+use smr_recovery::brake::{BrakeError, PauseAction, PauseReport, TimeReport, pause, resume, set_time};
 use smr_replica::orders::pause::is_verb;
 use smr_text::layout::fitted;
 use smr_text::shell::quoted;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use smr_cloud::provider::{Ending, Left, Remains};
-use smr_cloud::{Losses, Removed, remove};
+use smr_cloud::{Removed, remove};
+use smr_machines::{Ending, Left, Remains};
 use smr_offer_state::Answer;
+use smr_records::options::Losses;
 use smr_text::layout::fitted;
 use smr_text::replicas::listed;
 

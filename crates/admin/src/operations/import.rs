@@ -42,7 +42,7 @@ impl Operation for GrantImport {
     type Report = Grant;
 
     async fn perform(&self, service: &Service<'_>) -> Result<Grant, Error> {
-        smr_cloud::import::grant(service.dir, &service.record()?, ClientId(self.key), self.table.clone())
+        smr_recovery::import::grant(service.dir, &service.record()?, ClientId(self.key), self.table.clone())
             .map_err(Error::failed)
     }
 

@@ -5,10 +5,12 @@ mod words;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::export::IndexedBackup;
-use smr_cloud::inspect::{Direction, Inspection, Query, Selection, Shown, Subject, inspect, inspect_backup};
 use smr_offer_state::{Answer, Role};
 use smr_plan::ServiceName;
+use smr_recovery::export::IndexedBackup;
+use smr_recovery::inspect::{
+    Direction, Inspection, Query, Selection, Shown, Subject, inspect, inspect_backup,
+};
 
 use crate::error::Error;
 use crate::operation::{Mode, Operation, Request};

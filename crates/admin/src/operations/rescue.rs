@@ -2,11 +2,13 @@
 //! [`examine`] and [`complete`].
 
 use serde::Serialize;
-use smr_cloud::rescue::words::of_report;
-use smr_cloud::rescue::{self, Choices, Examined, Key, Log, Report, RescueError, Rescued};
+use smr_cloud::salvage::execution::Log;
 use smr_offer_state::{Answer, Rescue};
 use smr_os::files::{Secrecy, write_atomically};
 use smr_plan::Blueprint;
+use smr_records::record::recovery::Key;
+use smr_recovery::rescue::words::of_report;
+use smr_recovery::rescue::{self, Choices, Examined, Report, RescueError, Rescued};
 use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 

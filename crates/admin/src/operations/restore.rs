@@ -1,10 +1,16 @@
 //! Makes a service from a backup.
 
+use std::path::Path;
+
 use futures_util::future::{Either, select};
-use smr_cloud::restore::{AdministratorKey, Backup, Purpose, REPLACED, restore};
-use smr_cloud::users::Users;
-use smr_cloud::{DeployOptions, ProgramSource, Progress};
-use smr_plan::Blueprint;
+use smr_cloud::Progress;
+use smr_plan::{Application, Backups, Blueprint, Clients, ServiceName};
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::placement::at_places_of;
+use smr_records::users::Users;
+use smr_recovery::restore::{
+    AdministratorKey, Backup, Build, Purpose, REPLACED, blueprint, restore, with_program,
+};
 use smr_replica::initial_state::InitialState;
 
 use crate::error::Error;
@@ -75,6 +81,80 @@ impl Restore<'_> {
             warn(service, format!("the timers of {whose} wait until `smrcloud resume {name}`"));
         }
         state
+    }
+}
+
+/// What the administrator states about a restored service.
+pub struct Target<'a> {
+    pub name: &'a ServiceName,
+    /// Whether that name replaces the one of the description or the backup.
+    pub is_renamed: bool,
+    /// The plan of a description with its places.
+    pub described: Option<Blueprint>,
+    /// Those that the description lists.
+    pub clients: Option<Clients>,
+    /// The section that continues the archive from which the state comes.
+    pub continued: Option<Backups>,
+}
+
+impl Target<'_> {
+    /// The service that a `backup` with these `builds` becomes.
+    ///
+    /// # Errors
+    /// The description contradicts the backup.
+    pub fn blueprint(self, backup: &Backup, builds: &[Build]) -> Result<Blueprint, Error> {
+        let Target { name, is_renamed, described, clients, continued: mut backups } = self;
+        let mut blueprint = blueprint(backup, name);
+        if let Some(mut described) = described {
+            described.name.clone_from(name);
+            blueprint = at_places_of(&blueprint, &described).map_err(Error::failed)?;
+            backups = described.backups.filter(|_| !is_renamed).or(backups);
+            if builds.is_empty() {
+                (blueprint.application, blueprint.programs) = (described.application, described.programs);
+            }
+        }
+        blueprint.clients = clients.or(blueprint.clients);
+        let mut blueprint = backup.adapted(blueprint);
+        // Any other service may be a trial, which must not write among the backups of the original.
+        blueprint.backups = backups.filter(|_| keeps_key(backup));
+        Ok(blueprint)
+    }
+}
+
+/// Whether the restored service has the service key of its original.
+#[must_use]
+pub fn keeps_key(backup: &Backup) -> bool {
+    backup.has_keys() && backup.purpose() == Purpose::TakeOver
+}
+
+/// Chooses the program: the `named` one, else the `builds` of the backup, else the described one.
+///
+/// # Errors
+/// A program is named for a built-in application.
+pub fn program(
+    backup: &Backup,
+    builds: &[Build],
+    named: Option<&Path>,
+    blueprint: &mut Blueprint,
+    options: DeployOptions,
+) -> Result<DeployOptions, Error> {
+    let Some(program) = named else {
+        return Ok(with_program(backup, builds, blueprint, options));
+    };
+    let program = std::path::absolute(program).map_err(Error::failed)?;
+    match &mut blueprint.application {
+        Application::Builtin(builtin) => Err(Error::failed(format!(
+            "--program would not be used: the backup is of the built-in `{builtin}`"
+        ))
+        .with_help("leave it out")),
+        Application::Program(path) => {
+            *path = program.display().to_string();
+            blueprint.programs.clear();
+            Ok(options)
+        }
+        Application::Command(_) | Application::Image(_) => {
+            Ok(DeployOptions { program: ProgramSource::Pack(program), ..options })
+        }
     }
 }
 

@@ -4,8 +4,10 @@ use std::ops::Not;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::{Consent, DeployError, DeployOptions, Deployed, releases};
+use smr_cloud::{Deployed, releases};
 use smr_offer_state::{Answer, ReleaseChoices, Role, Work};
+use smr_records::error::DeployError;
+use smr_records::options::{Consent, DeployOptions};
 use smr_text::layout::fitted;
 
 use super::apply::{self, Apply, Rehearse};

@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use smr_cloud::problem::Watch;
 use smr_cloud::promises::Promise;
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::{ServiceDir, health, scheduler};
+use smr_cloud::{health, scheduler};
 use smr_offer_state::{Answer, Role};
+use smr_records::service::ServiceDir;
 use smr_text::layout::shaped;
 
 use crate::error::Error;

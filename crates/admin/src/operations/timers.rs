@@ -1,9 +1,10 @@
 //! Lists, retries, cancels and parks timers.
 
 use schemars::{Schema, SchemaGenerator};
-use smr_app::host::timers::{TimerAction, TimerStateKind};
-use smr_cloud::timers::{self, HELD_REASON, ListedTimer, TimerGroup, TimerReport, TimerRequest};
+use smr_exec::host::timers::{TimerAction, TimerStateKind};
 use smr_offer_state::{Answer, Role};
+use smr_records::recovery::HELD_REASON;
+use smr_recovery::timers::{self, ListedTimer, TimerGroup, TimerReport, TimerRequest};
 use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 use smr_text::untrusted::one_line;

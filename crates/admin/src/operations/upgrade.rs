@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr_cloud::releases::{current_programs, is_staged};
-use smr_cloud::{DeployOptions, ProgramSource};
 use smr_offer_state::{Answer, Role};
 use smr_pack::Pack;
 use smr_plan::{Application, Durability};
+use smr_records::options::{DeployOptions, ProgramSource};
 use smr_sdk_host::OUTDATED_SDK;
 
 use super::apply::Apply;

@@ -5,9 +5,10 @@ mod list;
 mod revocations;
 
 use serde::Serialize;
-use smr_cloud::DeployError;
-use smr_cloud::users::{self, UserChange};
+use smr_cloud::users;
 use smr_offer_state::Answer;
+use smr_records::error::DeployError;
+use smr_records::users::UserChange;
 use smr_text::layout::fitted;
 
 pub use self::api_keys::{IssueKey, RevokeKey};

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
 use serde_json::Value;
-use smr_app::CommandOutcome;
 use smr_commands::{Argument, Catalog, Listed, arguments_of};
+use smr_exec::CommandOutcome;
 
 use crate::history::{command_of, tokens};
 use crate::lab::{NO_VERB, ONLY_DECLARED, answer, success};

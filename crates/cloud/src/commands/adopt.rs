@@ -12,9 +12,19 @@ use std::time::Duration;
 
 use serde::Serialize;
 use smr_crypto::PublicKey;
+use smr_machines::agent::search::search;
+use smr_machines::{Provider, Transfer};
 use smr_node::{administrator, clock, members};
 use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
+use smr_records::builds::Runs;
+use smr_records::deposit::Deposit;
+use smr_records::error::DeployError;
+use smr_records::programs::{self, Programs};
+use smr_records::record::{Record, ReplicaRecord};
+use smr_records::record_store::RecordStore;
+use smr_records::revision::Revision;
+use smr_records::service::{Home, ServiceDir, ServiceError};
 use smr_replica::Genesis;
 use smr_replica::genesis::UnreadableGenesis;
 use smr_transport::tls::ChannelKey;
@@ -23,17 +33,7 @@ use zeroize::Zeroizing;
 
 use super::locked;
 use crate::inventory::deposits::{addresses, quorum};
-use crate::provider::agent::search::search;
-use crate::provider::{Provider, Transfer};
 use crate::reconciler::deposit::deposit;
-use crate::state::builds::Runs;
-use crate::state::deposit::Deposit;
-use crate::state::error::DeployError;
-use crate::state::programs::{self, Programs};
-use crate::state::record::{Record, ReplicaRecord};
-use crate::state::record_store::RecordStore;
-use crate::state::revision::Revision;
-use crate::state::service::{Home, ServiceDir, ServiceError};
 
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
 

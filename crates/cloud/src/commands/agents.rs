@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use smr_machines::{AfterReboot, Handle, Provider, ProviderError, Spot, ssh};
 use smr_pack::confinement::Limits;
 use smr_plan::{Blueprint, Place, PlaceKind};
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_wire::ReplicaId;
 
 use crate::planner::news::Progress;
-use crate::provider::{AfterReboot, Handle, Provider, ProviderError, Spot, ssh};
 use crate::reconciler::asking::{check_image, check_pod_image};
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// Brings the agent's program to the places of the replicas that `which` selects.
 ///

@@ -5,25 +5,24 @@ use std::path::Path;
 
 use futures_util::future::join_all;
 use serde::Serialize;
+use smr_machines::comparison::{Compare, NotCompared, Side};
+use smr_machines::machine::{Reply, Request};
+use smr_machines::{Provider, ProviderError, Remains};
 use smr_node::comparison::Comparison;
 use smr_os::files::FileError;
 use smr_plan::{Application, Blueprint};
+use smr_records::blueprint::is_on_disk;
+use smr_records::builds::Builds;
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_wire::ReplicaId;
 
 use super::locked;
-use crate::provider::comparison::Compare;
-pub use crate::provider::comparison::{NotCompared, Side};
-use crate::provider::machine::{Reply, Request};
-use crate::provider::{Provider, ProviderError, Remains};
 use crate::reconciler::described::Described;
-use crate::state::blueprint::is_on_disk;
-use crate::state::builds::Builds;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// A comparison of at least one command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

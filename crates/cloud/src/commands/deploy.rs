@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use serde::Serialize;
-use smr_app::host::release::Report;
+use smr_exec::host::release::Report;
 use smr_node::log::LOG_FILE;
 use smr_node::trusted::tpm::Device;
 use smr_os::files::{self, Secrecy};
@@ -30,27 +30,28 @@ use crate::planner::news::Progress;
 use crate::planner::recovery::Sequel;
 use crate::planner::stages::protocol_of;
 pub use crate::planner::startup::Pending;
+use smr_machines::machine::Position;
+use smr_machines::{Handle, Lifetime, Provider, Remains, stop_all};
+use smr_records::blueprint::{counts_on_tpms, differences, is_on_disk, needed};
+use smr_records::builds::Runs;
+use smr_records::disks::Disk;
+use smr_records::endpoints::OldEndpoints;
+use smr_records::error::{DeployError, NotConfigured};
+use smr_records::local::is_news;
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::record::recovery::OpenRecovery;
+use smr_records::record_store::{Lock, RecordStore};
+use smr_records::service::{Home, ServiceDir, ServiceError};
+
 use crate::planner::startup::{Shortfalls, Startup};
 use crate::planner::{Goal, Planner, are_orders_due};
-use crate::provider::machine::Position;
-use crate::provider::{Handle, Lifetime, Provider, Remains, stop_all};
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::described::{Answer, Described};
 use crate::reconciler::source::is_another;
 use crate::reconciler::{Executor, Reconciler, release_list};
-use crate::state::blueprint::{counts_on_tpms, differences, is_on_disk, needed};
-use crate::state::builds::Runs;
-use crate::state::disks::Disk;
-use crate::state::endpoints::OldEndpoints;
-use crate::state::error::{DeployError, NotConfigured};
-use crate::state::local::is_news;
-use crate::state::options::{DeployOptions, ProgramSource};
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::record_store::{Lock, RecordStore};
-use crate::state::recovery::OpenRecovery;
-use crate::state::service::{Home, ServiceDir, ServiceError};
 
 /// Lines that remain of the log of a failed replica.
 const LOG_LINES_MAX: usize = 10_000;
@@ -195,12 +196,15 @@ pub async fn deploy(
 }
 
 /// Whether clients may have a descriptor of the service.
-pub(crate) fn is_published(service: &ServiceDir) -> bool {
+pub fn is_published(service: &ServiceDir) -> bool {
     service.record().map_or(true, |record| record.is_some_and(|record| record.descriptor.is_some()))
 }
 
 /// As [`deploy`], for a caller that holds the lock. The record of a new service gets the `recovery`.
-pub(crate) async fn deploy_locked(
+///
+/// # Errors
+/// As for [`deploy`].
+pub async fn deploy_locked(
     service: ServiceDir,
     blueprint: &Blueprint,
     options: &DeployOptions,

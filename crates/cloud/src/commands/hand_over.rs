@@ -9,12 +9,12 @@ use smr_crypto::Digest;
 use smr_node::program::digest;
 use smr_os::files::FileError;
 use smr_plan::{Atomicity, Blueprint};
+use smr_records::error::DeployError;
+use smr_records::options::{Consent, DeployOptions};
+use smr_records::service::{Home, ServiceDir};
 
 use crate::reconciler::described::{Answer, Described};
 use crate::reconciler::fuzzing::losses;
-use crate::state::error::DeployError;
-use crate::state::options::{Consent, DeployOptions};
-use crate::state::service::{Home, ServiceDir};
 
 /// The facts about a program that was handed over. Its receiver may be a later release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

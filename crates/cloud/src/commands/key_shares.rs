@@ -18,10 +18,9 @@ use smr_crypto::{Digest, IdentityKey, PublicKey};
 use smr_node::administrator;
 use smr_os::files::{self, FileError};
 use smr_plan::ServiceName;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use zeroize::Zeroizing;
-
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// Largest file in bytes.
 const BYTES_MAX: usize = 4 << 10;
@@ -203,8 +202,9 @@ pub enum KeyShareError {
 
 #[cfg(test)]
 mod tests {
+    use smr_records::service::Home;
+
     use super::*;
-    use crate::state::service::Home;
 
     #[test]
     fn any_two_of_three_administrators_have_the_key_and_one_alone_has_not() {

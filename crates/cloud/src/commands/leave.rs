@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use smr_machines::{Handle, Provider, ProviderError, stop_all};
 use smr_plan::ServiceName;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
-
-use crate::provider::{Handle, Provider, ProviderError, stop_all};
-use crate::state::record::Record;
 
 /// A service that continues without its supervisor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use smr_machines::Away;
+use smr_machines::housekeeping::Trace;
 use smr_plan::{PlaceKind, PlaceName, ServiceName};
-
-use crate::provider::Away;
-use crate::provider::housekeeping::Trace;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{Home, ServiceDir, ServiceError, entries, remove_tree};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir, ServiceError, entries, remove_tree};
 
 /// The folders of a home with files of a service, each with the prefix of its name there.
 const FOLDERS: [(&str, &str); 4] = [("services", "."), ("rescued", ""), ("failed", ""), ("services", "")];

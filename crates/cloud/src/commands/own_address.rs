@@ -3,17 +3,17 @@
 use std::io;
 use std::net::SocketAddr;
 
+use smr_machines::agent::AgentError;
+use smr_machines::{Provider, ProviderError, Spot, any};
 use smr_plan::place::Host;
 use smr_plan::{Blueprint, Place, PlaceKind};
+use smr_records::endpoints::is_open;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 use tokio::net::{TcpListener, UdpSocket, lookup_host};
 
 use crate::planner::crossing::remote_places;
-use crate::provider::agent::AgentError;
-use crate::provider::{Provider, ProviderError, Spot, any};
-use crate::state::endpoints::is_open;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// Names the agent that tests a place without replicas. No replica has this number.
 const TESTER: ReplicaId = ReplicaId(u16::MAX);

@@ -11,21 +11,21 @@
 
 use serde::Serialize;
 use smr_crypto::{IdentityKey, PublicKey};
+use smr_machines::Provider;
 use smr_node::clock;
 use smr_plan::ServiceName;
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::record::Rotation;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 
 use super::{locked, running_record, users};
 use crate::inventory::collection::check_current;
 use crate::planner::news::Progress;
 use crate::planner::{Goal, Planner};
-use crate::provider::Provider;
 use crate::reconciler::Reconciler;
 use crate::reconciler::administrator::Administrator;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::record::Rotation;
-use crate::state::record_store::RecordStore;
-use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Rekeyed {

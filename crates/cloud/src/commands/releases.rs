@@ -2,28 +2,29 @@
 //! in an earlier copy, so [`apply`](super::apply::apply) performs it.
 
 use serde::Serialize;
-pub use smr_app::host::release::Report;
 use smr_crypto::Digest;
+pub use smr_exec::host::release::Report;
+use smr_machines::Provider;
+use smr_machines::rehearsal::Rehearsal;
 use smr_pack::is_confined;
 use smr_plan::Blueprint;
+use smr_records::releases::NoRollback;
 use smr_wire::Timestamp;
 
 use super::locked;
 use crate::planner::news::Progress;
-use crate::provider::Provider;
-use crate::provider::rehearsal::Rehearsal;
 use crate::reconciler::administrator::Administrator;
 pub use crate::reconciler::rehearsal::warnings;
+use smr_records::blueprint::is_on_disk;
+use smr_records::error::DeployError;
+use smr_records::options::{Consent, DeployOptions, ProgramSource};
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+
 use crate::reconciler::source::is_another;
-use crate::state::blueprint::is_on_disk;
-use crate::state::error::DeployError;
-use crate::state::options::{Consent, DeployOptions, ProgramSource};
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-pub use crate::state::releases::NoRollback;
-use crate::state::releases::Release;
-use crate::state::service::ServiceDir;
+use smr_records::releases::Release;
+use smr_records::service::ServiceDir;
 
 pub const NOTE_CHARS_MAX: usize = 200;
 

@@ -7,9 +7,21 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::Serialize;
+use smr_machines::agent::search::search;
+use smr_machines::machine::{Location, Seen};
+use smr_machines::process::{is_seen, this};
+use smr_machines::{Away, Ending, Handle, Left, Provider, ProviderError, Remains, stop_all};
 use smr_node::clock;
 use smr_node::operator::Client;
 use smr_plan::{PlaceName, ServiceName};
+use smr_records::blueprint::{is_on_disk, is_pod};
+use smr_records::disks::Disk;
+use smr_records::endpoints::spot;
+use smr_records::options::Losses;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir, ServiceError};
+use smr_records::sightings::{Presence, Sighting};
 use smr_text::replicas::names;
 use smr_wire::ReplicaId;
 
@@ -17,23 +29,11 @@ use super::locked;
 use crate::inventory::collection::{ASK_TIMEOUT, check_current, places, reach, running};
 use crate::inventory::replica_health::out_of_reach;
 use crate::planner::recovery::is_empty;
-use crate::provider::agent::search::search;
-use crate::provider::machine::{Location, Seen};
-use crate::provider::process::{is_seen, this};
-use crate::provider::{Away, Ending, Handle, Left, Provider, ProviderError, Remains, stop_all};
 use crate::reconciler::abandoned;
 use crate::reconciler::delivery::unrecorded;
 use crate::reconciler::deposit::supersede;
 use crate::reconciler::dump::{DumpError, dump};
 use crate::reconciler::finish::{self, finish};
-use crate::reconciler::start::spot;
-use crate::state::blueprint::{is_on_disk, is_pod};
-use crate::state::disks::Disk;
-use crate::state::options::Losses;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{Home, ServiceDir, ServiceError};
-use crate::state::sightings::{Presence, Sighting};
 
 /// Stops the service `name`. Replicas have `time_limit` to end before they are killed. Deletes the directory
 /// of the service if `erase` is set, or if it contains no state. Only `erase` deletes its earlier states,
@@ -380,12 +380,13 @@ fn listed(services: &[ServiceName]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::provider::Handle;
-    use crate::provider::process::Processes;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
+    use smr_fixtures::blueprint;
+    use smr_machines::Handle;
+    use smr_machines::process::Processes;
     use smr_node::running::runs;
+    use smr_records::record::ReplicaRecord;
+
+    use super::*;
 
     #[tokio::test]
     async fn an_erasure_takes_the_earlier_states_but_not_the_source_of_an_interrupted_rescue() {

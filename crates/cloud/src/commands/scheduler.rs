@@ -5,13 +5,13 @@ use std::path::Path;
 use smr_node::slot_times::RecentSlots;
 use smr_plan::description::Scheduler;
 use smr_plan::{Application, Atomicity, Blueprint};
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
 
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::reports::Reports;
 use crate::reconciler::described::Described;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::service::Home;
 
 /// Fewer slots may be only a pause of the machine.
 const SLOTS_MIN: u32 = 4;
@@ -80,11 +80,12 @@ fn is_execution_bound(slots: RecentSlots) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::record::Record;
+
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
     use crate::inventory::problem::Watch;
-    use crate::state::record::Record;
-    use crate::state::service::tests::blueprint;
 
     /// The advice if each replica has `measured` slots, of which `bound` were bound by execution.
     fn advised(preset: &str, atomic: bool, measured: u32, bound: [u32; 4]) -> Option<String> {

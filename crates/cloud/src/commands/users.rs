@@ -2,20 +2,20 @@
 //! or the next `up`, completes a command that was interrupted.
 
 use smr_crypto::PublicKey;
+use smr_machines::Provider;
 use smr_node::clock;
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
+use smr_records::users::UserChange;
 
 use super::{locked, running_record};
 use crate::inventory::collection::check_current;
 use crate::planner::news::Progress;
 use crate::planner::{Goal, Planner};
-use crate::provider::Provider;
 use crate::reconciler::Reconciler;
 use crate::reconciler::administrator::Administrator;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
-pub use crate::state::users::{Revocation, UserChange, Users, UsersFull};
 
 /// Returns once the log has the change.
 ///

@@ -3,15 +3,15 @@
 use serde::Serialize;
 use smr_node::clock;
 use smr_plan::ArchivePolicy;
+use smr_records::archive::{Notes, Restorable, StoredBase, location};
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_text::time::{span, utc};
 use smr_text::units::{HOUR_MS, SECOND_MS};
 use smr_wire::Timestamp;
 
 use super::collection::watch_of;
 use super::problem::Watch;
-use crate::state::archive::{Notes, Restorable, StoredBase, location};
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// An archive that lags more is overdue.
 const LAG_MS_MAX: u64 = 60 * SECOND_MS;
@@ -86,9 +86,9 @@ impl ArchiveStatus {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{NOON, blueprint};
+
     use super::*;
-    use crate::state::backups::tests::NOON;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn an_overdue_archive_has_a_reason_unless_the_service_is_stopped() {

@@ -3,15 +3,15 @@
 use serde::Serialize;
 use smr_node::clock;
 use smr_plan::{BackupSchedule, ServiceName};
+use smr_records::backups::{BackupFailure, GoodBackup, Ledger};
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_text::time::span;
 use smr_text::units::Kind;
 use smr_wire::Timestamp;
 
 use super::collection::watch_of;
 use super::problem::Watch;
-use crate::state::backups::{BackupFailure, GoodBackup, Ledger};
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BackupStatus {
@@ -77,11 +77,12 @@ fn failed(BackupFailure { times, error, .. }: &BackupFailure) -> String {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{NOON, hourly};
+    use smr_records::backups::{Attempt, GoodBackup};
     use smr_text::units::HOUR_MS;
+    use smr_wire::Slot;
 
     use super::*;
-    use crate::state::backups::Attempt;
-    use crate::state::backups::tests::{NOON, hourly, take};
 
     #[test]
     fn an_overdue_backup_has_a_reason() {
@@ -91,7 +92,8 @@ mod tests {
         let why = |ledger: &Ledger, watch, now| status(ledger, watch, now).overdue.unwrap_or_default();
         assert_eq!(why(&ledger, Watch::Kept, NOON), "", "the first one is about to begin");
         assert!(why(&ledger, Watch::Left, NOON).starts_with("no supervisor runs"));
-        take(&mut ledger, "a", NOON);
+        let backup = GoodBackup { file: "a".to_owned(), began: NOON, slot: Slot(1), bytes: 1 };
+        ledger.succeeded(backup, &[], &hourly());
         let (in_time, late) = (NOON.plus_ms(2 * HOUR_MS), NOON.plus_ms(2 * HOUR_MS + 1));
         assert_eq!(why(&ledger, Watch::Left, in_time), "");
         ledger.attempt = Some(Attempt::new(&name, NOON.plus_ms(HOUR_MS), 0));

@@ -194,13 +194,13 @@ impl Facts<'_> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::backups::BackupFailure;
+    use smr_records::record::Record;
     use smr_replica::settings::STATE_BYTES_MAX;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::backups::BackupFailure;
-    use crate::state::record::Record;
-    use crate::state::service::tests::blueprint;
 
     fn group(watch: Watch, state_bytes: u64) -> Diagnosis {
         let replicas = four_with(|status| {

@@ -11,8 +11,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_all, try_join_all};
+use smr_machines::machine::{Location, Seen};
+use smr_machines::process::is_seen;
+use smr_machines::{Handle, Provider};
 use smr_node::operator::{Client, OperatorError};
 use smr_node::{Cause, ExitReport, NodeStatus, clock};
+use smr_records::blueprint::{is_on_disk, needed};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_replica::vitals::{LOG_STALLS_MS, Vitals};
 use smr_transport::dial::dial;
 use smr_transport::tls::ChannelKey;
@@ -27,16 +34,9 @@ use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::targets::metrics_of;
 use crate::inventory::trend::Trend;
-use crate::provider::machine::{Location, Seen};
-use crate::provider::process::is_seen;
-use crate::provider::{Handle, Provider};
-use crate::state::blueprint::{is_on_disk, needed};
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// Time limit for each answer of a replica.
-pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+pub const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// [`health`] does not wait for a machine that neither accepts nor refuses a connection within this time. It
 /// covers one repetition of a lost first packet, which Linux sends after 1 s.
@@ -333,7 +333,10 @@ async fn keeps_waiting(provider: &dyn Provider, handle: &Handle) -> bool {
 }
 
 /// Checks that the machines of a service show no later change that its record lacks.
-pub(crate) async fn check_current(
+///
+/// # Errors
+/// The record is behind, or the machines cannot be asked.
+pub async fn check_current(
     service: &ServiceDir,
     record: &Record,
     provider: &dyn Provider,
@@ -357,7 +360,10 @@ fn ms(time: Timestamp) -> i64 {
 }
 
 /// What the machine of each replica reports of it, by replica number.
-pub(crate) async fn places(
+///
+/// # Errors
+/// The files of the service cannot be read.
+pub async fn places(
     service: &ServiceDir,
     record: &Record,
     provider: &dyn Provider,
@@ -417,7 +423,10 @@ pub(crate) async fn reach(
 
 /// Asks all of these replicas that have published an address. They are asked in parallel, because each may be
 /// silent for the whole `time_limit`.
-pub(crate) async fn ask_all<T: Send + 'static, F>(
+///
+/// # Errors
+/// The administrator's key cannot be read or created.
+pub async fn ask_all<T: Send + 'static, F>(
     service: &ServiceDir,
     record: &Record,
     time_limit: Duration,
@@ -459,22 +468,30 @@ where
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::*;
-    use crate::inventory::diagnosis::tests::up;
-    use crate::provider::process::Processes;
-    use crate::provider::process::tests::process_in;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
+    use std::fs;
+    use std::path::PathBuf;
+
+    use smr_fixtures::blueprint;
+    use smr_machines::process::{Processes, this};
     use smr_node::Identity;
     use smr_node::operator::{Answer, Ask};
     use smr_node::serve::{PUBLIC_FILE, PublicFile};
+    use smr_records::record::ReplicaRecord;
+    use smr_records::service::Home;
     use smr_transport::frame::{read_frame, write_frame};
     use smr_transport::tls::{ALPN_OPERATOR, accept, server_config};
-    use std::fs;
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
     use tokio::sync::Barrier;
+
+    use super::*;
+    use crate::inventory::diagnosis::tests::up;
+
+    /// This process, as the replica in `dir`.
+    pub(crate) fn process_in(dir: PathBuf) -> Handle {
+        let Handle::Process { pid, began, boot, .. } = this() else { unreachable!("it is a process") };
+        Handle::Process { pid, began, boot, dir: Some(dir) }
+    }
 
     /// A replica that accepts one connection. It answers each question for its status once `all` replicas
     /// were asked. `status` gets the number of earlier questions.

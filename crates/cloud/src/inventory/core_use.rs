@@ -3,10 +3,9 @@
 use serde::Serialize;
 use smr_node::clock;
 use smr_plan::{Cores, Millicores};
+use smr_records::core_seconds::CoreSeconds;
+use smr_records::service::ServiceDir;
 use smr_wire::ReplicaId;
-
-use crate::state::core_seconds::CoreSeconds;
-use crate::state::service::ServiceDir;
 
 /// Bounds and limit are in cores.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]

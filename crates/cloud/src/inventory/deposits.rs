@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use smr_machines::agent::AgentError;
+use smr_machines::agent::search::search;
+use smr_machines::enrolment::agent_addresses;
+use smr_machines::machine::{Location, Seen};
+use smr_machines::{Away, Provider, ProviderError};
+use smr_records::deposit::Deposit;
+use smr_records::record::Record;
+use smr_records::revision::{Behind, Revision};
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_replica::Reconfiguration;
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
 
 use super::Inventory;
 use super::present::Present;
-use crate::provider::agent::AgentError;
-use crate::provider::agent::search::search;
-use crate::provider::enrolment::agent_addresses;
-use crate::provider::machine::{Location, Seen};
-use crate::provider::{Away, Provider, ProviderError};
-use crate::state::deposit::Deposit;
-use crate::state::record::Record;
-use crate::state::revision::{Behind, Revision};
-use crate::state::service::{ServiceDir, ServiceError};
 
 #[derive(Default)]
 pub(crate) struct Deposits {

@@ -6,8 +6,13 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_crypto::threshold::ServiceKey;
+use smr_machines::back_off::is_cured_by_restart;
 use smr_node::{NodeStatus, ProgramFaultKind};
 use smr_plan::{Blueprint, FaultModel, Hazard, ServiceName};
+use smr_records::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
+use smr_records::record::Record;
+use smr_records::refusal::{PartialRestart, Refusal};
+use smr_records::revision::Behind;
 use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts};
 use smr_text::words::counted;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
@@ -17,15 +22,11 @@ use crate::inventory::memory;
 use crate::inventory::mistakes::Mistake;
 use crate::inventory::outliers::{dissent, wrong_clocks};
 use crate::inventory::problem::{NewIncarnation, Problem, Verdict, Watch};
+use crate::inventory::replays::differing_replay;
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState, statuses};
 use crate::inventory::reports::Reports;
 use crate::inventory::risks::{DETERMINISM, Risk, VitalReports};
 use crate::inventory::shares;
-use crate::provider::back_off::is_cured_by_restart;
-use crate::state::blueprint::{can_revive, counts_on_cores, is_away, is_on_disk, needed};
-use crate::state::record::Record;
-use crate::state::refusal::{DifferingReplay, PartialRestart, Refusal};
-use crate::state::revision::Behind;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Diagnosis {
@@ -396,7 +397,7 @@ fn problems(
         problems.extend(ended(blueprint, watch, replicas));
     }
     problems.extend(refusal.map(Problem::Refused));
-    problems.extend(DifferingReplay::of(replicas).map(Problem::ReplayDiffers));
+    problems.extend(differing_replay(replicas).map(Problem::ReplayDiffers));
     let newest = newest(blueprint, replicas);
     let may_revive = can_revive(blueprint) && statuses(replicas).count() >= needed(blueprint);
     let lacks_cores = may_revive && lacks_voters(blueprint, replicas, newest);

@@ -2,11 +2,11 @@
 //! A command that needs such a replica fails at once with its reason, and does not wait for its time limit.
 
 use smr_node::{Cause, ExitReport, NodeStatus};
+use smr_records::error::GivenUp;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState, statuses};
-use crate::state::error::GivenUp;
-use crate::state::record::Record;
 
 /// Checks that at most `spared` of these replicas have given up. The error names the first one.
 pub(crate) fn at_most<'a>(
@@ -37,7 +37,10 @@ pub(crate) fn check_change(before: &Record, now: &Record, replicas: &[ReplicaHea
 
 /// Checks that at most `spared` running replicas have halted, or have a replay that differs and no state to
 /// fetch. Only `up` can help them.
-pub(crate) fn silent_at_most<'a>(
+///
+/// # Errors
+/// More replicas are silent.
+pub fn silent_at_most<'a>(
     spared: usize,
     statuses: impl Iterator<Item = &'a NodeStatus>,
 ) -> Result<(), GivenUp> {
@@ -77,15 +80,15 @@ fn recurs(cause: Cause) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::no_process;
+    use smr_records::change::Change;
+    use smr_records::record::ReplicaRecord;
     use smr_replica::witness::{Difference, DifferenceKind};
     use smr_wire::Slot;
 
     use super::*;
     use crate::inventory::diagnosis::tests::{four_with, gone, gone_of};
-    use crate::provider::process::no_process;
-    use crate::state::change::Change;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_change_fails_with_a_new_replica_that_has_given_up_but_not_with_the_one_that_it_replaces() {

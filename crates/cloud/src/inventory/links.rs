@@ -79,17 +79,17 @@ fn unlinked(health: &ReplicaHealth) -> impl Iterator<Item = ReplicaId> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::this;
     use smr_node::NodeStatus;
     use smr_node::metrics::Metrics;
+    use smr_records::record::{Record, ReplicaRecord};
 
     use super::*;
     use crate::inventory::diagnosis::Diagnosis;
     use crate::inventory::diagnosis::tests::{four_with, gone};
     use crate::inventory::problem::{Verdict, Watch};
     use crate::inventory::status::ServiceStatus;
-    use crate::provider::process::this;
-    use crate::state::record::{Record, ReplicaRecord};
-    use crate::state::service::tests::blueprint;
 
     /// Has a replica of `size` report that its links to the peers that are `lost` are down.
     pub(crate) fn unlink(status: &mut NodeStatus, size: usize, lost: impl Fn(ReplicaId) -> bool) {

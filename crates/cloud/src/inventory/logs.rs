@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use smr_machines::machine::Position;
+use smr_machines::{Provider, ProviderError};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_wire::ReplicaId;
-
-use crate::provider::machine::Position;
-use crate::provider::{Provider, ProviderError};
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// Reads the logs of a service, and what is added to them.
 #[derive(Debug)]
@@ -82,15 +81,17 @@ impl Logs {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::provider::process::{Processes, this};
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
-    use smr_node::log::LOG_FILE;
-    use smr_os::files;
     use std::fs;
     use std::io::Write;
+
+    use smr_fixtures::blueprint;
+    use smr_machines::process::{Processes, this};
+    use smr_node::log::LOG_FILE;
+    use smr_os::files;
+    use smr_records::record::ReplicaRecord;
+    use smr_records::service::Home;
+
+    use super::*;
 
     fn entry(second: u32, text: &str) -> String {
         format!("2026-01-01T00:00:{second:02}.000000Z  INFO {text}\n")

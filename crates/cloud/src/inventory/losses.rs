@@ -4,8 +4,7 @@ use std::path::Path;
 
 use rustix::fs::statfs;
 use smr_plan::{Blueprint, Durability};
-
-use crate::state::service::Home;
+use smr_records::service::Home;
 
 /// The magic numbers of tmpfs and ramfs; see statfs(2).
 const IN_MEMORY: [u64; 2] = [0x0102_1994, 0x8584_58f6];
@@ -30,8 +29,9 @@ fn is_in_memory(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+
     use super::*;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_disk_that_is_in_memory_is_reported_before_anything_is_there() {

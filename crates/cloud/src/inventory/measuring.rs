@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use smr_node::{NodePhase, NodeStatus};
+use smr_records::observations::{Observations, Work};
 use smr_text::units::{MINUTE_MS, SECOND_MS};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
@@ -14,7 +15,6 @@ use crate::inventory::past_outages;
 use crate::inventory::problem::Verdict;
 use crate::inventory::replica_health::statuses;
 use crate::inventory::reports::Reports;
-use crate::state::observations::{Observations, Work};
 
 /// A longer time between two looks is unobserved, unless an outage lasted at the first: a repair can be slow.
 const GAP_MS_MAX: u64 = 30 * SECOND_MS;
@@ -201,15 +201,14 @@ fn work(counts: &VecDeque<Counts>) -> Option<Work> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{NOON, blueprint};
     use smr_node::command_times::VerbTimes;
+    use smr_records::record::Record;
 
     use super::*;
     use crate::inventory::diagnosis::tests::{four_with, gone, up};
     use crate::inventory::problem::Watch;
     use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
-    use crate::state::backups::tests::NOON;
-    use crate::state::record::Record;
-    use crate::state::service::tests::blueprint;
 
     fn look(measuring: &mut Measuring, second: u64, replicas: Vec<ReplicaHealth>) {
         let diagnosis = Diagnosis::of(&Record::new(blueprint("kv", 1)), Watch::Kept, replicas);

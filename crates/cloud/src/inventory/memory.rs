@@ -108,14 +108,13 @@ fn rounded(bytes: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
     use smr_node::memory::Memory;
     use smr_node::{Cause, ExitReport};
-
     use smr_replica::settings::STATE_BYTES_MAX;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::service::tests::blueprint;
 
     fn of(replicas: &[ReplicaHealth]) -> Vec<Shortage> {
         shortages(&blueprint("kv", 1), replicas).collect()

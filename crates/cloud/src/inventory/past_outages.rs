@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use smr_consensus::ProtocolName;
+use smr_records::observations::Observations;
 use smr_replica::vitals::Stall;
 use smr_wire::Timestamp;
 use smr_wire::client::FaultModel;
 
 use super::diagnosis::Diagnosis;
-use crate::state::observations::Observations;
 
 /// A correct replica reports fewer. The work grows with the square of their number.
 const STALLS_MAX: usize = 100;
@@ -67,14 +67,14 @@ fn outages(diagnosis: &Diagnosis, ms: u64) -> Vec<Stall> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{NOON, blueprint};
+    use smr_records::record::Record;
+
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
     use crate::inventory::measuring::Measuring;
     use crate::inventory::problem::{Verdict, Watch};
     use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
-    use crate::state::backups::tests::NOON;
-    use crate::state::record::Record;
-    use crate::state::service::tests::blueprint;
 
     /// The first replicas have had these stalls. The others have run for `uptime_ms`.
     fn after(stalls: &[(u64, u64)], uptime_ms: u64) -> Diagnosis {

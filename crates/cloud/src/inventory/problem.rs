@@ -7,6 +7,9 @@ use serde::Serialize;
 use smr_crypto::PublicKey;
 use smr_node::{Cause, ExitReport, Stall};
 use smr_plan::{Blueprint, PlaceName};
+use smr_records::blueprint::{is_away, is_on_disk, is_pod};
+use smr_records::builds::suspects;
+use smr_records::refusal::{DifferingReplay, Refusal, replay_help};
 use smr_text::replicas::names;
 use smr_text::time::span;
 use smr_text::words::counted;
@@ -16,9 +19,6 @@ use crate::inventory::links::Link;
 use crate::inventory::memory::Shortage;
 use crate::inventory::mistakes::Mistake;
 use crate::inventory::stalls::last_resort;
-use crate::state::blueprint::{is_away, is_on_disk, is_pod};
-use crate::state::builds::suspects;
-use crate::state::refusal::{DifferingReplay, Refusal, replay_help};
 
 /// A replica that has lost its directory, and so its keys, is replaced after this time. Until then, an
 /// operator may put the directory back. A claim or a node of a cluster is deleted on purpose.

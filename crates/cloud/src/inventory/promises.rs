@@ -12,6 +12,9 @@ use std::fmt;
 use serde::Serialize;
 use smr_node::{NodeStatus, clock};
 use smr_plan::{FaultModel, Hazard, Wishes};
+use smr_records::observations::{Observations, Work};
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_text::numbers::whole;
 use smr_text::replicas::names;
 use smr_text::units::Kind;
@@ -22,9 +25,6 @@ use crate::inventory::backups::BackupStatus;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::Verdict;
 use crate::inventory::replica_health::statuses;
-use crate::state::observations::{Observations, Work};
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 pub use amount::Amount;
 
 /// A contact that answers more requests than this with `Busy` is overloaded.

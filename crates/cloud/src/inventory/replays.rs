@@ -4,10 +4,10 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use smr_records::refusal::DifferingReplay;
 use smr_replica::witness::Accepted;
 
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState, statuses};
-use crate::state::refusal::DifferingReplay;
 
 /// Time in which silent replicas may still fetch a state that was certified before their restart.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,46 +38,46 @@ impl Outlook {
     }
 }
 
-impl DifferingReplay {
-    /// `None` if no replica reports a difference.
-    pub(crate) fn of(replicas: &[ReplicaHealth]) -> Option<DifferingReplay> {
-        let all = || {
-            statuses(replicas).filter_map(|status| Some((status.replica, status.replay_differs.as_ref()?)))
-        };
-        let count = |difference| all().filter(|(_, other)| *other == difference).count();
-        let (_, difference) =
-            all().max_by_key(|(_, difference)| (count(*difference), Reverse(difference.slot)))?;
-        Some(DifferingReplay {
-            replicas: all().map(|(replica, _)| replica).collect(),
-            difference: difference.clone(),
-        })
-    }
+/// `None` if no replica reports a difference.
+pub(crate) fn differing_replay(replicas: &[ReplicaHealth]) -> Option<DifferingReplay> {
+    let all =
+        || statuses(replicas).filter_map(|status| Some((status.replica, status.replay_differs.as_ref()?)));
+    let count = |difference| all().filter(|(_, other)| *other == difference).count();
+    let (_, difference) =
+        all().max_by_key(|(_, difference)| (count(*difference), Reverse(difference.slot)))?;
+    Some(DifferingReplay {
+        replicas: all().map(|(replica, _)| replica).collect(),
+        difference: difference.clone(),
+    })
+}
 
-    /// The outlook after the replicas have been `silent` for so long.
-    pub(crate) fn outlook(&self, faults: usize, replicas: &[ReplicaHealth], silent: Duration) -> Outlook {
-        let missing = replicas.iter().filter(|health| health.part() != Part::Full).count();
-        let is_lost = |replica: &&ReplicaHealth| match &replica.state {
-            ReplicaState::Up { status } => {
-                status.halted.is_some() || (status.replay_differs.is_some() && status.fetched.is_none())
-            }
-            ReplicaState::Ended { .. } => true,
-            // A replica that runs and does not answer may still read a large state.
-            ReplicaState::Down { is_away, .. } => *is_away && silent > START_TIMEOUT,
-        };
-        if missing <= faults {
-            Outlook::Serves
-        } else if silent > FETCH_TIMEOUT && replicas.iter().filter(is_lost).count() > faults {
-            Outlook::Stopped
-        } else {
-            Outlook::Open
+/// The outlook after the replicas have been `silent` for so long.
+pub(crate) fn outlook(faults: usize, replicas: &[ReplicaHealth], silent: Duration) -> Outlook {
+    let missing = replicas.iter().filter(|health| health.part() != Part::Full).count();
+    let is_lost = |replica: &&ReplicaHealth| match &replica.state {
+        ReplicaState::Up { status } => {
+            status.halted.is_some() || (status.replay_differs.is_some() && status.fetched.is_none())
         }
+        ReplicaState::Ended { .. } => true,
+        // A replica that runs and does not answer may still read a large state.
+        ReplicaState::Down { is_away, .. } => *is_away && silent > START_TIMEOUT,
+    };
+    if missing <= faults {
+        Outlook::Serves
+    } else if silent > FETCH_TIMEOUT && replicas.iter().filter(is_lost).count() > faults {
+        Outlook::Stopped
+    } else {
+        Outlook::Open
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
     use smr_node::operator::NodePhase;
     use smr_plan::Durability;
+    use smr_records::record::Record;
+    use smr_records::refusal::Refusal;
     use smr_replica::witness::Difference;
     use smr_replica::witness::DifferenceKind;
     use smr_wire::Slot;
@@ -86,9 +86,6 @@ mod tests {
     use crate::inventory::diagnosis::Diagnosis;
     use crate::inventory::diagnosis::tests::{four_with, gone};
     use crate::inventory::problem::{Verdict, Watch};
-    use crate::state::record::Record;
-    use crate::state::refusal::Refusal;
-    use crate::state::service::tests::blueprint;
 
     /// Four replicas, the first ones with differences in these slots.
     fn differing(slots: &[u64]) -> Vec<ReplicaHealth> {
@@ -106,7 +103,7 @@ mod tests {
         let mut record = Record::new(blueprint("kv", 1));
         record.blueprint.durability = Durability::Disk;
         let running = Diagnosis::of(&record, Watch::Kept, differing(&[3, 7, 7]));
-        record.refused = DifferingReplay::of(&differing(&[3, 7, 7])).map(Refusal::Replay);
+        record.refused = differing_replay(&differing(&[3, 7, 7])).map(Refusal::Replay);
         let record = serde_json::from_value(serde_json::to_value(&record).unwrap()).unwrap();
         let ended = Diagnosis::of(&record, Watch::Left, (0..4).map(gone).collect());
         for health in [running, ended] {
@@ -128,8 +125,8 @@ mod tests {
     #[test]
     fn a_replay_replaces_the_history_only_if_no_other_replicas_can_certify_a_state() {
         let accepted = |replicas: &[ReplicaHealth], seconds| {
-            let differing = DifferingReplay::of(replicas).expect("some differ");
-            differing.outlook(1, replicas, Duration::from_secs(seconds)).accepted()
+            assert!(differing_replay(replicas).is_some(), "some differ");
+            outlook(1, replicas, Duration::from_secs(seconds)).accepted()
         };
         assert_eq!(accepted(&differing(&[3]), 99), Some(Accepted::CertifiedState));
         assert_eq!(

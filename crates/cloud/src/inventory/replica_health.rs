@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use smr_crypto::Digest;
+use smr_machines::machine::Seen;
 use smr_node::operator::NodePhase;
 use smr_node::{Cause, Damages, ExitReport, NodeStatus};
+use smr_records::blueprint::is_away;
+use smr_records::options::Losses;
+use smr_records::record::Record;
 use smr_replica::vitals::Vitals;
 use smr_wire::ReplicaId;
-
-use crate::provider::machine::Seen;
-use crate::state::blueprint::is_away;
-use crate::state::options::Losses;
-use crate::state::record::Record;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaHealth {
@@ -166,7 +165,7 @@ impl ReplicaHealth {
 }
 
 /// Whether a replica in this phase votes for its own state.
-pub(crate) fn can_be_source(phase: NodePhase) -> bool {
+pub fn can_be_source(phase: NodePhase) -> bool {
     !matches!(phase, NodePhase::Healing | NodePhase::Halted | NodePhase::Rejoining)
 }
 

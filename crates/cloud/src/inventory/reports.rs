@@ -11,13 +11,13 @@ use crate::inventory::replica_health::{ReplicaHealth, statuses};
 
 /// At most one report of each replica. Gives out only facts that f+1 of them state.
 #[derive(Clone, Debug)]
-pub(crate) struct Reports<'a> {
+pub struct Reports<'a> {
     statuses: Vec<&'a NodeStatus>,
     faults: usize,
 }
 
 impl<'a> Reports<'a> {
-    pub(crate) fn new(statuses: impl IntoIterator<Item = &'a NodeStatus>, faults: u16) -> Reports<'a> {
+    pub fn new(statuses: impl IntoIterator<Item = &'a NodeStatus>, faults: u16) -> Reports<'a> {
         Reports { statuses: statuses.into_iter().collect(), faults: faults.into() }
     }
 
@@ -26,7 +26,7 @@ impl<'a> Reports<'a> {
     }
 
     /// Without the other reports. A fact still needs f+1.
-    pub(crate) fn only(mut self, counts: impl Fn(&NodeStatus) -> bool) -> Reports<'a> {
+    pub fn only(mut self, counts: impl Fn(&NodeStatus) -> bool) -> Reports<'a> {
         self.statuses.retain(|status| counts(status));
         self
     }
@@ -37,7 +37,7 @@ impl<'a> Reports<'a> {
     }
 
     /// Each value that f+1 replicas report, once. There may be several, because correct replicas can lag.
-    pub(crate) fn equal<T: PartialEq>(&self, value: impl Fn(&'a NodeStatus) -> T) -> impl Iterator<Item = T> {
+    pub fn equal<T: PartialEq>(&self, value: impl Fn(&'a NodeStatus) -> T) -> impl Iterator<Item = T> {
         self.listed(|status| [value(status)])
     }
 
@@ -63,7 +63,7 @@ impl<'a> Reports<'a> {
     }
 
     /// The last rights of clients.
-    pub(crate) fn rights(&self) -> Option<&'a Rights> {
+    pub fn rights(&self) -> Option<&'a Rights> {
         self.equal(|status| &status.rights).max_by_key(|rights| rights.order)
     }
 
@@ -78,8 +78,8 @@ pub(crate) fn last_release(status: &NodeStatus) -> Option<(u32, Slot)> {
     status.programs.last().map(|release| (release.number, release.from))
 }
 
-/// As [`Reports::reached`], for at most one value of each replica.
-pub(crate) fn reached<T: Ord>(values: impl IntoIterator<Item = T>, faults: usize) -> Option<T> {
+/// The highest value that f+1 replicas have reached, given at most one value of each.
+pub fn reached<T: Ord>(values: impl IntoIterator<Item = T>, faults: usize) -> Option<T> {
     let mut values = Vec::from_iter(values);
     values.sort_unstable();
     values.into_iter().nth_back(faults)

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_node::{NodeStatus, ProgramFault};
 use smr_plan::Blueprint;
+use smr_records::recovery::HELD_REASON;
 use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts, Vitals};
 use smr_text::replicas::names;
 use smr_text::time::utc;
@@ -19,7 +20,6 @@ use crate::inventory::mistakes::{self, Mistake};
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
 use crate::inventory::stalls::{common_state, last_resort};
-use crate::state::recovery::HELD_REASON;
 
 /// The usual reason why a command differs between replicas, and its cure.
 pub(super) const DETERMINISM: &str = "Take time and random values from `ctx`. In Python and JavaScript, \

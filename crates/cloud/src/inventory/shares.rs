@@ -2,6 +2,7 @@
 
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
+use smr_records::record::Record;
 use smr_replica::OldShares;
 use smr_wire::ReplicaId;
 
@@ -9,7 +10,6 @@ use crate::inventory::present::Present;
 use crate::inventory::problem::Problem;
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
-use crate::state::record::Record;
 
 /// None while members change, because a number may then belong to two replicas, and new shares are coming.
 pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Problem> {
@@ -39,10 +39,11 @@ pub(crate) fn problems(record: &Record, replicas: &[ReplicaHealth]) -> Vec<Probl
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::change::{Change, Refresh};
+
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::change::{Change, Refresh};
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn one_accuser_may_lie_but_two_do_not() {

@@ -1,9 +1,9 @@
 //! The commands that continue a service which its program has stopped.
 
 use smr_plan::Blueprint;
+use smr_records::blueprint::is_on_disk;
 
 use crate::inventory::replica_health::{ReplicaHealth, can_be_source};
-use crate::state::blueprint::is_on_disk;
 
 /// The advice if replicas may have different states.
 pub(crate) fn common_state(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> String {

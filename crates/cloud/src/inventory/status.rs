@@ -10,6 +10,8 @@ use smr_node::trusted::CoreStatus;
 use smr_node::tuned::Tuned;
 use smr_node::{Damages, ExitReport, Stall};
 use smr_plan::PlaceName;
+use smr_records::record::{Record, ReplicaRecord};
+use smr_records::service::ServiceDir;
 use smr_replica::primary_choice::PrimaryMove;
 use smr_replica::programs::Released;
 use smr_replica::witness::Difference;
@@ -30,8 +32,6 @@ use crate::inventory::promises::Promise;
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::reports::Reports;
 use crate::inventory::web::WebUse;
-use crate::state::record::{Record, ReplicaRecord};
-use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct ServiceStatus {

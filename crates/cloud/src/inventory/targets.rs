@@ -7,14 +7,14 @@ use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 
 use serde::{Deserialize, Serialize};
+use smr_machines::machine::Seen;
+use smr_machines::reachable;
 use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
+use smr_records::error::DeployError;
+use smr_records::service::ServiceDir;
 use smr_wire::ReplicaId;
 
 use crate::inventory::replica_health::ReplicaHealth;
-use crate::provider::machine::Seen;
-use crate::provider::reachable;
-use crate::state::error::DeployError;
-use crate::state::service::ServiceDir;
 
 const BYTES_MAX: usize = 1 << 20;
 
@@ -53,6 +53,11 @@ pub(crate) fn metrics_of(service: &ServiceDir, replica: ReplicaId, seen: &Seen) 
 /// The address of the last supervisor in the file.
 pub(crate) fn supervisor(service: &ServiceDir) -> Option<SocketAddr> {
     find(&stored(service), Component::Supervisor, None)?.parse().ok()
+}
+
+/// The port at which the last supervisor has its metrics.
+pub fn supervisor_port(service: &ServiceDir) -> Option<u16> {
+    Some(supervisor(service)?.port())
 }
 
 /// Writes the file if it has changed.
@@ -118,16 +123,18 @@ fn find(targets: &[Target], component: Component, replica: Option<&str>) -> Opti
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::inventory::diagnosis::tests::up;
-    use crate::provider::Provider;
-    use crate::provider::process::Processes;
-    use crate::provider::process::tests::process_in;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
+    use std::fs;
+
+    use smr_fixtures::blueprint;
+    use smr_machines::Provider;
+    use smr_machines::process::Processes;
     use smr_node::Identity;
     use smr_node::serve::{PUBLIC_FILE, PublicFile};
-    use std::fs;
+    use smr_records::service::Home;
+
+    use super::*;
+    use crate::inventory::collection::tests::process_in;
+    use crate::inventory::diagnosis::tests::up;
 
     #[tokio::test]
     async fn the_file_names_all_endpoints_and_keeps_that_of_a_replica_whose_disk_is_gone() {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smr_node::NodeStatus;
+use smr_records::record::Record;
 use smr_replica::vitals::LOG_STALLS_MS;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot, View};
 
@@ -14,7 +15,6 @@ use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::{Verdict, Watch};
 use crate::inventory::replica_health::{Part, ReplicaHealth};
 use crate::inventory::reports::{Reports, last_release};
-use crate::state::record::Record;
 
 /// A service counts as stalled if commands wait and nothing is decided for this time. It is longer than a
 /// view change takes.
@@ -106,12 +106,12 @@ impl Position {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
     use smr_node::NodePhase;
     use smr_replica::programs::Released;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::service::tests::blueprint;
 
     /// Looks once a second as `status` does. `change` gets the second. Returns the last one, and the result.
     fn looked(change: impl Fn(u64, &mut NodeStatus)) -> (u64, Diagnosis) {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use smr_machines::Provider;
+use smr_machines::machine::{Reply, Request};
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 
 use super::diagnosis::Diagnosis;
 use super::replica_health::ReplicaHealth;
 use super::reports::Reports;
 use crate::inventory::replica_health::statuses;
-use crate::provider::Provider;
-use crate::provider::machine::{Reply, Request};
-use crate::state::record::Record;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Usage {

@@ -2,13 +2,13 @@
 
 use serde::Serialize;
 use smr_node::NodeStatus;
+use smr_records::record::Record;
 use smr_replica::web::{Policy, WebStatus};
 use smr_text::untrusted::one_line;
 use smr_wire::ReplicaId;
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
-use crate::state::record::Record;
 
 /// The web of a service, as `status` shows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

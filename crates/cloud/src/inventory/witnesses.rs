@@ -1,10 +1,10 @@
 //! What the replicas of one service show an offer about its machines and its ledger.
 
+use smr_machines::own_digest;
 use smr_wire::ReplicaId;
 
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::replica_health::{Part, ReplicaHealth, statuses};
-use crate::provider::places::own_digest;
 
 impl Diagnosis {
     /// The replicas that vote. One that does not answer here counts if f+1 others have a link to it.
@@ -30,12 +30,13 @@ impl Diagnosis {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::record::Record;
+
     use super::*;
     use crate::inventory::links::tests::without;
     use crate::inventory::problem::Watch;
     use crate::inventory::replica_health::ReplicaState;
-    use crate::state::record::Record;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_replica_out_of_reach_is_alive_by_the_links_of_more_than_f_others() {

@@ -8,38 +8,15 @@ use std::time::Duration;
 
 use smr_wire::ReplicaId;
 
-use super::Recovery;
 use super::news::Progress;
 use super::round::{Condition, Halt, Planned, Round};
 use super::rules::{Absence, TRAILS_FOR_MAX};
 use super::startup::{Pending, Startup};
-use super::step::Step;
 use super::wait::Wait;
 use crate::inventory::replica_health::Part;
-use crate::state::error::DeployError;
 
 /// How long `up` waits until the service can spare a replica.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(10);
-
-#[derive(Default)]
-pub(super) struct Renewal {
-    /// Each start of a replica replaces its outdated agent.
-    pub(super) outdated: BTreeSet<ReplicaId>,
-    /// The replica that has restarted last, until it works.
-    returning: Option<ReplicaId>,
-    has_failed: bool,
-}
-
-impl Renewal {
-    /// Ends the renewal, but not `up`. A failed `up` would stop the replicas that it has started.
-    pub(super) fn failed(&mut self, step: &Step, error: &DeployError) -> Recovery {
-        self.has_failed = true;
-        let why = error.to_string();
-        Recovery::Continue(
-            step.replica().map(|replica| Progress::NotStarted { replica: replica.index(), why }.into()),
-        )
-    }
-}
 
 impl Startup {
     /// Also replaces the agents of these replicas.
@@ -91,18 +68,20 @@ impl Round<'_> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::no_process;
+    use smr_records::error::DeployError;
+    use smr_records::options::DeployOptions;
+    use smr_records::record::{Record, ReplicaRecord};
+
     use super::*;
     use crate::inventory::Inventory;
     use crate::inventory::diagnosis::tests::{four_with, gone};
     use crate::inventory::replica_health::ReplicaHealth;
     use crate::planner::repair::tests::{machine, public, round};
     use crate::planner::startup::Phase;
-    use crate::planner::step::Action;
+    use crate::planner::step::{Action, Step};
     use crate::planner::{Goal, Planner};
-    use crate::provider::process::no_process;
-    use crate::state::options::DeployOptions;
-    use crate::state::record::{Record, ReplicaRecord};
-    use crate::state::service::tests::blueprint;
 
     fn renewing(outdated: [u16; 2]) -> Planner {
         let options = DeployOptions::new("smrcloud".into(), ".".into());

@@ -6,13 +6,13 @@
 //!   a replica of the new one has the checkpoint after it on disk --> restart that replica
 //! ```
 
+use smr_records::builds::Runs;
 use smr_replica::programs::Cancelled;
 
 use super::round::Round;
 use super::step::{Action, Step};
 use crate::inventory::replica_health::statuses;
 use crate::inventory::reports::Reports;
-use crate::state::builds::Runs;
 
 impl<'a> Round<'a> {
     /// The last release, if it was cancelled and no program was selected for a later state.
@@ -63,6 +63,12 @@ mod tests {
 
     use serde_json::json;
     use smr_crypto::{Digest, IdentityKey};
+    use smr_fixtures::blueprint;
+    use smr_machines::process::no_process;
+    use smr_records::Wanted;
+    use smr_records::builds::{Before, Builds, Program};
+    use smr_records::options::DeployOptions;
+    use smr_records::record::{Record, ReplicaRecord};
     use smr_wire::{Slot, Timestamp};
 
     use super::*;
@@ -71,12 +77,6 @@ mod tests {
     use crate::planner::repair::tests::{machine, public};
     use crate::planner::startup::{Phase, Startup};
     use crate::planner::{Goal, Now, Planner};
-    use crate::provider::process::no_process;
-    use crate::state::Wanted;
-    use crate::state::builds::{Before, Builds, Program};
-    use crate::state::options::DeployOptions;
-    use crate::state::record::{Record, ReplicaRecord};
-    use crate::state::service::tests::blueprint;
 
     const OLD: Digest = Digest([1; 32]);
     const NEW: Digest = Digest([2; 32]);

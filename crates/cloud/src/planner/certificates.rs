@@ -13,6 +13,8 @@ use smr_node::operator::Order;
 use smr_node::trusted::boots;
 use smr_node::{NodeStatus, Public};
 use smr_plan::Blueprint;
+use smr_records::blueprint::{can_revive, counts_on_tpms};
+use smr_records::error::DeployError;
 use smr_replica::restart::{self, Size, Standing};
 use smr_replica::{ReadmissionCertificate, RestartCertificate};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
@@ -23,8 +25,6 @@ use super::step::{Action, Step};
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::problem::{NewIncarnation, Problem};
 use crate::inventory::replica_health::ReplicaHealth;
-use crate::state::blueprint::{can_revive, counts_on_tpms};
-use crate::state::error::DeployError;
 
 /// How far the restart of all trusted cores has come.
 pub(super) enum Restart {

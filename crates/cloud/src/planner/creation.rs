@@ -11,6 +11,9 @@ use smr_node::Public;
 use smr_node::statement::agreed;
 use smr_plan::description::Scheduler;
 use smr_plan::{Blueprint, Clients};
+use smr_records::blueprint::{is_on_disk, proofs};
+use smr_records::error::DeployError;
+use smr_records::local::checkpoints;
 use smr_replica::{Config, FirstConfiguration, Genesis, Scheduling};
 use smr_wire::{Descriptor, ReplicaId};
 
@@ -22,9 +25,6 @@ use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::given_up;
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
-use crate::state::blueprint::{is_on_disk, proofs};
-use crate::state::error::DeployError;
-use crate::state::local::checkpoints;
 
 /// All calls, gateways and benchmarks of an owner share one key, and so its sessions.
 const OWNER_SESSIONS_MAX: u32 = 256;

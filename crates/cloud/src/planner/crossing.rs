@@ -6,20 +6,19 @@
 //!   back: this machine becomes a place with an address --> the replicas move --> they restart on loopback
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smr_plan::place::Host;
 use smr_plan::{Blueprint, Place, PlaceKind, PlaceName};
+use smr_records::change::Change;
+use smr_records::endpoints::{is_local, is_open, split};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 
 use super::round::{Planned, Round};
 use super::rules::Absence;
 use super::wait::Wait;
-use super::wish::moved;
-use crate::state::change::Change;
-use crate::state::endpoints::{is_local, is_open, split};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// The name of the place that stands for this machine while the description has none.
 const THIS_MACHINE: &str = "this-machine";
@@ -72,17 +71,6 @@ pub(super) fn add_this_machine(here: &mut Blueprint, recorded: usize, wanted: &B
         here.spread = vec![name.clone(); recorded.max(here.replicas.into())];
     }
     here.places.push(Place::here(name));
-}
-
-impl Change {
-    /// If no replica has left this machine yet, the service gets rid of its places again.
-    pub(super) fn stay_on_this_machine(&mut self) {
-        let blueprint = &mut self.blueprint;
-        let stands_in = |place: &Place| place.kind == PlaceKind::Here && place.name.as_str() == THIS_MACHINE;
-        if (0..blueprint.replicas.into()).all(|index| blueprint.place_of(index).is_some_and(stands_in)) {
-            (blueprint.places, blueprint.spread, self.crosses) = (Vec::new(), Vec::new(), true);
-        }
-    }
 }
 
 impl Round<'_> {
@@ -151,27 +139,45 @@ impl Round<'_> {
     }
 }
 
+/// If no replica has left this machine yet, the service gets rid of its places again.
+pub(super) fn stay_on_this_machine(change: &mut Change) {
+    let blueprint = &mut change.blueprint;
+    let stands_in = |place: &Place| place.kind == PlaceKind::Here && place.name.as_str() == THIS_MACHINE;
+    if (0..blueprint.replicas.into()).all(|index| blueprint.place_of(index).is_some_and(stands_in)) {
+        (blueprint.places, blueprint.spread, change.crosses) = (Vec::new(), Vec::new(), true);
+    }
+}
+
+/// Replicas whose place differs. Without places, any place on this machine will do.
+pub(super) fn moved(here: &Blueprint, asked: &Blueprint) -> BTreeSet<ReplicaId> {
+    let count = here.spread.len().max(here.replicas.into()).min(asked.replicas.into());
+    let differs = |index: &usize| match asked.spread.get(*index) {
+        Some(place) => here.spread.get(*index) != Some(place),
+        None => !is_local(here.place_of(*index)),
+    };
+    (0..count).filter(differs).map(ReplicaId::at).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
+    use smr_fixtures::{at_places, blueprint};
+    use smr_machines::machine::Seen;
+    use smr_machines::process::no_process;
+    use smr_records::Wanted;
+    use smr_records::record::ReplicaRecord;
     use smr_wire::Timestamp;
 
     use super::*;
     use crate::inventory::Inventory;
     use crate::inventory::diagnosis::tests::{gone, up};
     use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
-    use crate::planner::drain::tests::at_places;
     use crate::planner::repair::tests::{machine, public};
     use crate::planner::round::{Halt, Memory};
     use crate::planner::step::{Action, Step};
     use crate::planner::wish::{Wish, change_plan};
     use crate::planner::{Goal, Now};
-    use crate::provider::machine::Seen;
-    use crate::provider::process::no_process;
-    use crate::state::Wanted;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
 
     /// The end of a move back to this machine. Only replica 3 was last known to listen openly.
     /// Returns the wait, the steps, and whether that replica is to be replaced.

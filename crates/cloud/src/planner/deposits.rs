@@ -10,11 +10,12 @@
 
 use std::sync::Arc;
 
+use smr_records::deposit::Deposit;
+use smr_records::revision::Revision;
+
 use super::round::Round;
 use super::step::{Action, PartnerAction, Step};
 use crate::inventory::deposits::quorum;
-use crate::state::deposit::Deposit;
-use crate::state::revision::Revision;
 
 impl Round<'_> {
     /// Adds the deposits to a finished plan.

@@ -5,24 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use smr_machines::ProviderError;
 use smr_plan::{Blueprint, Place, PlaceName};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 
-use super::wish::{ChangePlan, Wish, change_plan, replaceable};
-use crate::provider::ProviderError;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-
-/// Plans a wish to drain a place, or to end that.
-///
-/// # Errors
-/// There is no such place, the others have no room, or the service survives no failure.
-pub fn drain_plan(record: &Record, wish: &Wish) -> Result<ChangePlan, DeployError> {
-    let mut wished = record.clone();
-    wish.clone().note(&mut wished)?;
-    let (before, after) = (record.wanted_blueprint(), wished.wanted_blueprint());
-    let weaker = if matches!(wish, Wish::Drain(_)) { crowding(before, after) } else { None };
-    Ok(ChangePlan { weaker, ..change_plan(&wished, after)? })
-}
+use super::stages::replaceable;
 
 /// The blueprint `asked` as this service gets it: without replicas at its drained places, and with as few
 /// moves as possible.
@@ -80,7 +68,7 @@ fn spread_again(
 }
 
 /// Why the service survives less `after`: more of its replicas share a zone or a machine.
-fn crowding(before: &Blueprint, after: &Blueprint) -> Option<String> {
+pub(super) fn crowding(before: &Blueprint, after: &Blueprint) -> Option<String> {
     let fates: [fn(&Place) -> String; 3] = [
         |place| format!("the zone {}", place.zone),
         |place| match place.cluster() {
@@ -110,34 +98,12 @@ fn sharing(blueprint: &Blueprint, fate: fn(&Place) -> String) -> BTreeMap<String
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use super::*;
-    use crate::state::service::tests::blueprint;
-    use smr_plan::{PlaceKind, ZoneName};
+mod tests {
+    use smr_fixtures::{at_places, blueprint, name};
     use smr_wire::ReplicaId;
 
-    pub(crate) fn name(name: &str) -> PlaceName {
-        PlaceName::new(name).unwrap()
-    }
-
-    /// The blueprint with a place for each letter, on a machine with that name.
-    pub(crate) fn at_places(mut blueprint: Blueprint, letters: &str) -> Blueprint {
-        let place = |letter: char| Place {
-            name: name(&letter.to_string()),
-            zone: ZoneName::new(&letter.to_string()).unwrap(),
-            kind: PlaceKind::Ssh(letter.to_string().parse().unwrap()),
-            address: letter.to_string().parse().unwrap(),
-            ports: None,
-            cores: None,
-            memory_bytes: None,
-            replicas_max: None,
-            image: None,
-            traits: smr_plan::Traits::default(),
-        };
-        blueprint.places = letters.chars().map(place).collect();
-        blueprint.spread = blueprint.spread_without(&BTreeSet::new());
-        blueprint
-    }
+    use super::*;
+    use crate::planner::wish::{Wish, drain_plan};
 
     /// The spread after a wish, whose change ends at once.
     fn fulfilled(record: &mut Record, wish: Wish) -> String {

@@ -13,23 +13,23 @@ mod room;
 
 use std::time::Duration;
 
+use smr_records::change::Change;
+use smr_records::record::ReplicaRecord;
+use smr_records::record::handover::{Handover, Role};
 use smr_replica::FORMAT;
 use smr_replica::{CheckpointOrder, Pairing, Reconfiguration};
 use smr_wire::ReplicaId;
 
+use super::crossing::moved;
 use super::news::{News, Progress};
 use super::repair::SUSPECT_AGAIN_MS;
 use super::round::{Condition, Planned, Round};
 use super::stages::{Shape, Stage};
 use super::step::{PartnerAction, Step};
 use super::wait::Wait;
-use super::wish::moved;
 use crate::inventory::Partner;
 use crate::inventory::present::Present;
 use crate::inventory::replica_health::Part;
-use crate::state::change::Change;
-use crate::state::handover::{Handover, Role};
-use crate::state::record::ReplicaRecord;
 use room::lack_by_exit;
 
 /// A replica of the pair is given up if it fails for this time, or makes no progress.

@@ -91,10 +91,11 @@ fn describe(links: &BTreeSet<Link>, blueprint: &Blueprint, replicas: &[ReplicaHe
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+
     use super::*;
     use crate::inventory::diagnosis::tests::{gone, up};
     use crate::inventory::links::tests::unlink;
-    use crate::state::service::tests::blueprint;
 
     /// One of four replicas, without links to `peers`.
     fn without(replica: u16, peers: &[u16]) -> ReplicaHealth {

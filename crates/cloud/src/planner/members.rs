@@ -13,6 +13,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_node::Public;
+use smr_records::blueprint::{CoreKind, proofs};
+use smr_records::change::{Change, Refresh};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record::handover::Role;
 use smr_replica::{Member, Membership, OldShares, Reconfiguration};
 use smr_wire::client::{FaultModel, ProofKind};
 use smr_wire::{ConfigurationNumber, ReplicaId, Timestamp};
@@ -29,11 +34,6 @@ use crate::inventory::given_up;
 use crate::inventory::present::Present;
 use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::{Part, ReplicaHealth, ReplicaState};
-use crate::state::blueprint::proofs;
-use crate::state::change::{Change, Refresh};
-use crate::state::error::DeployError;
-use crate::state::handover::Role;
-use crate::state::record::{CoreKind, Record};
 
 /// A command fails if it waits for the same reason for this time, and no transfer makes progress.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -183,7 +183,7 @@ impl Round<'_> {
         let wait =
             behind.or(first(&|health| erases(health, present)).map(|replica| Wait::Erased { replica }));
         let Some((wait, change)) = wait.zip(self.record.change.as_mut()) else { return Ok(()) };
-        if change.still_waits(present.configuration, self.now.clock) { Err(wait.into()) } else { Ok(()) }
+        if still_waits(change, present.configuration, self.now.clock) { Err(wait.into()) } else { Ok(()) }
     }
 
     /// The change that the next order makes. `None` if the group is the wanted one.
@@ -413,15 +413,6 @@ impl Round<'_> {
     }
 }
 
-impl Change {
-    /// Whether the wait for stragglers in this configuration continues. The first call begins it.
-    fn still_waits(&mut self, configuration: ConfigurationNumber, now: Timestamp) -> bool {
-        self.waits.take_if(|(begun_in, _)| *begun_in != configuration);
-        let (_, since) = self.waits.get_or_insert((configuration, now));
-        now.0.abs_diff(since.0) < STRAGGLER_TIMEOUT_MS
-    }
-}
-
 /// Whether a member answers, and will soon take part fully. Without its certificate, it serves no clients.
 fn catches_up(replica: &ReplicaHealth) -> bool {
     let status = replica.status().filter(|status| status.halted.is_none());
@@ -446,17 +437,25 @@ fn has_erased(replica: &ReplicaHealth, present: &Present) -> bool {
         .is_some_and(|status| status.old_shares == OldShares::Erased && status.epoch >= present.epoch)
 }
 
+/// Whether the wait for stragglers in this configuration continues. The first call begins it.
+fn still_waits(change: &mut Change, configuration: ConfigurationNumber, now: Timestamp) -> bool {
+    change.waits.take_if(|(begun_in, _)| *begun_in != configuration);
+    let (_, since) = change.waits.get_or_insert((configuration, now));
+    now.0.abs_diff(since.0) < STRAGGLER_TIMEOUT_MS
+}
+
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::no_process;
+    use smr_records::record::ReplicaRecord;
+
     use super::*;
     use crate::inventory::Inventory;
     use crate::inventory::diagnosis::tests::four_with;
     use crate::planner::repair::tests::{machine, public, round};
     use crate::planner::wish::Wish;
     use crate::planner::{Goal, Planner};
-    use crate::provider::process::no_process;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_member_that_hangs_holds_up_a_change_but_not_its_withdrawal() {
@@ -506,7 +505,7 @@ mod tests {
         let (mut change, timeout) = (Change::to(blueprint("kv", 1)), STRAGGLER_TIMEOUT_MS);
         let looks = [(3, 500), (3, 499 + timeout), (3, 500 + timeout), (4, 501 + timeout)];
         let waits =
-            looks.map(|(number, now)| change.still_waits(ConfigurationNumber(number), Timestamp(now)));
+            looks.map(|(number, now)| still_waits(&mut change, ConfigurationNumber(number), Timestamp(now)));
         assert_eq!(waits, [true, true, false, true]);
     }
 }

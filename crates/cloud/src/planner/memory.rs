@@ -1,13 +1,13 @@
 //! Refuses a limit of memory that the state does not fit into. Each container that is created later would get
 //! it, so the replicas would run out of memory one after the other.
 
+use smr_machines::ProviderError;
 use smr_plan::{Blueprint, Place};
+use smr_records::record::Record;
 use smr_text::units::{Kind, MIB};
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
-use crate::provider::ProviderError;
-use crate::state::record::Record;
 
 /// A replica under load takes so many times its state; see docs/operating/capacity.md.
 const STATE_FACTOR: u64 = 2;
@@ -47,11 +47,11 @@ fn tightest(blueprint: &Blueprint) -> Option<(&Place, u64)> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
     use smr_plan::{PlaceKind, PlaceName};
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_container_needs_twice_the_state_that_two_replicas_report() {

@@ -1,15 +1,14 @@
 //! Chooses how a running service gets another program.
 
 use smr_plan::{Application, Blueprint};
+use smr_records::blueprint::counts_on_cores;
+use smr_records::builds::Builds;
 use smr_replica::staging::Process;
-
-use crate::state::blueprint::counts_on_cores;
-use crate::state::builds::Builds;
 
 /// What the files of the next program and its rehearsal show.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Fitness {
-    /// See [`smr_app::host::release::Report::pause_ms`].
+    /// See [`smr_exec::host::release::Report::pause_ms`].
     pub(crate) pause_ms: Option<u64>,
     /// The rows that its conversions get.
     pub(crate) rows: u64,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use smr_plan::{Choice, PlaceName, ServiceName};
+use smr_records::builds::Builds;
 use smr_replica::Settings;
 use smr_replica::witness::Difference;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
@@ -12,7 +13,6 @@ use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot};
 use super::stages::Stage;
 use super::wait::Wait;
 use crate::inventory::problem::NewIncarnation;
-use crate::state::builds::Builds;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum News {

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use smr_records::Wanted;
+use smr_records::error::DeployError;
 use smr_replica::programs::Release;
 use smr_replica::{NewAdministrator, NewRights, NewScheduling, NewSettings};
 
@@ -14,8 +16,6 @@ use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::given_up;
 use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::ReplicaHealth;
-use crate::state::Wanted;
-use crate::state::error::DeployError;
 
 /// Time in which the replicas have to accept the administrator's next key.
 const REKEY_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,8 +1,10 @@
-//! Brings the [policy](crate::state::web) of the record into the log, as [`rights`](super::rights) does with
+//! Brings the [policy](smr_records::web) of the record into the log, as [`rights`](super::rights) does with
 //! the clients.
 
 use std::time::Duration;
 
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_replica::NewPolicy;
 
 use super::news::News;
@@ -12,8 +14,6 @@ use super::step::Step;
 use super::wait::Wait;
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::web::ordered;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// Long enough for a change of the view.
 const POLICY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -67,13 +67,12 @@ impl Round<'_> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{blueprint, key};
     use smr_plan::{Clients, Web};
     use smr_replica::web::Policy;
 
     use super::*;
     use crate::inventory::diagnosis::tests::four_with;
-    use crate::state::service::tests::blueprint;
-    use crate::state::users::tests::key;
 
     fn records() -> [Record; 2] {
         [None, Some(Web::default())].map(|web| {

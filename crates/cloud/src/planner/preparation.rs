@@ -11,19 +11,18 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use smr_node::Public;
 use smr_plan::Blueprint;
+use smr_records::blueprint::{CoreKind, needed_core};
+use smr_records::change::Change;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
-use smr_wire::client::FaultModel;
 
 use super::certificates::is_certified;
 use super::round::{Planned, Round};
 use super::rules::Absence;
 use super::settings::Standing;
-use super::stages::Shape;
+use super::stages::distrusts;
 use super::wait::Wait;
-use crate::state::blueprint::needed_core;
-use crate::state::change::Change;
-use crate::state::error::DeployError;
-use crate::state::record::{CoreKind, Record};
 
 /// What happens before the protocol changes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -32,16 +31,6 @@ pub struct Preparation {
     pub distrusts: bool,
     /// Replicas that restart, each with a trusted core in a process of its own.
     pub restart: BTreeSet<ReplicaId>,
-}
-
-/// The kinds of faults that a service survives, and those that it will.
-pub(crate) fn models(here: &Blueprint, wanted: &Blueprint) -> Result<[FaultModel; 2], DeployError> {
-    Ok([Shape::of(here)?, Shape::of(wanted)?].map(|shape| shape.protocol.profile().model))
-}
-
-/// Whether clients believe single replicas now, but cannot with the `wanted` protocol.
-pub(crate) fn distrusts(here: &Blueprint, wanted: &Blueprint) -> bool {
-    matches!(models(here, wanted), Ok([FaultModel::Crash, then]) if then != FaultModel::Crash)
 }
 
 impl Preparation {
@@ -89,10 +78,11 @@ impl Round<'_> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::this;
+    use smr_records::record::ReplicaRecord;
+
     use super::*;
-    use crate::provider::process::this;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn replicas_restart_with_cores_unless_they_are_replaced_anyway() {

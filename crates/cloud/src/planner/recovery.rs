@@ -1,5 +1,5 @@
 //! Plans for restore and rescue. The command stores the first record of the recovered service, with an
-//! [`OpenRecovery`](crate::state::recovery::OpenRecovery). All later work follows from that record.
+//! [`OpenRecovery`](smr_records::recovery::OpenRecovery). All later work follows from that record.
 //!
 //! ```text
 //!   Goal::Recover   an earlier attempt has no state of its own:  EraseAttempt --> PutBack --> begin again
@@ -11,15 +11,15 @@
 use std::collections::BTreeSet;
 
 use smr_crypto::Digest;
+use smr_records::blueprint::{is_away, is_on_disk};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 
 use super::round::{Planned, Round};
 use super::startup::{Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
-use crate::state::blueprint::{is_away, is_on_disk};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// A restore or rescue that finds a record under its name.
 pub(crate) struct Attempt {
@@ -41,7 +41,7 @@ pub(crate) enum Source {
 
 /// The next work of the command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Sequel {
+pub enum Sequel {
     /// No earlier attempt of this request is left to continue.
     Begin,
     Continue,

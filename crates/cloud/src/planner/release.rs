@@ -17,10 +17,14 @@
 
 use std::collections::BTreeSet;
 
-use smr_plan::Atomicity;
+use smr_machines::rehearsal::Rehearsal;
+use smr_records::blueprint::finished_needed;
+use smr_records::builds::{Before, Builds, Runs};
+use smr_records::error::DeployError;
+use smr_records::options::Losses;
 use smr_wire::{ReplicaId, Slot};
 
-use super::method::Fitness;
+use super::candidate::{Candidate, Fallback};
 use super::news::Progress;
 use super::release_orders::both;
 use super::round::{Planned, Round};
@@ -28,43 +32,6 @@ use super::startup::{Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::replica_health::out_of_reach;
-use crate::provider::rehearsal::Rehearsal;
-use crate::state::blueprint::finished_needed;
-use crate::state::builds::{Before, Builds, Runs};
-use crate::state::error::DeployError;
-use crate::state::options::Losses;
-
-pub(super) struct Candidate {
-    pub(super) builds: Builds,
-    pub(super) atomicity: Atomicity,
-    pub(super) rehearsal: Option<Rehearsal>,
-    pub(super) fitness: Fitness,
-    /// Whether it has rehearsed a second time, because the service had no current state at first.
-    pub(super) has_retried: bool,
-}
-
-/// What `up` does after a failure.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Fallback {
-    Fail,
-    /// It continues with the current program.
-    Stay,
-    /// It returns to the previous program, if the current one has answered no command.
-    GoBack,
-    /// It restarts the replicas with the previous `smrcloud`, one at a time.
-    RollBack,
-}
-
-impl Candidate {
-    /// The oldest migration that the current program has to reverse for it.
-    pub(super) fn reverses(&self) -> Option<String> {
-        if let Some(Rehearsal::Reverses { migration }) = &self.rehearsal {
-            Some(migration.clone())
-        } else {
-            None
-        }
-    }
-}
 
 impl Startup {
     /// # Errors
@@ -361,9 +328,9 @@ fn before(kept: &Runs, slot: Slot) -> Before {
 #[cfg(test)]
 mod tests {
     use smr_crypto::Digest;
+    use smr_records::builds::Program;
 
     use super::*;
-    use crate::state::builds::Program;
 
     const AT_8: Option<Slot> = Some(Slot(8));
     const AT_16: Option<Slot> = Some(Slot(16));

@@ -7,12 +7,12 @@ use smr_crypto::Digest;
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
 use smr_plan::Blueprint;
+use smr_records::blueprint::needed;
+use smr_records::error::DeployError;
 use smr_replica::programs::{BUILDS_MAX, Begins, Released};
 
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
-use crate::state::blueprint::needed;
-use crate::state::error::DeployError;
 
 /// A release that the administrator has to sign.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -100,11 +100,12 @@ pub(super) fn beside(last: &Released, next: &BTreeSet<Digest>) -> Result<Due, De
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_replica::programs::Programs;
+
     use super::*;
     use crate::inventory::diagnosis::tests::up;
     use crate::inventory::replica_health::ReplicaState;
-    use crate::state::service::tests::blueprint;
-    use smr_replica::programs::Programs;
 
     fn runs(seed: u8, change: impl Fn(&mut NodeStatus)) -> ReplicaHealth {
         let mut status = up(0).status().expect("it is up").clone();

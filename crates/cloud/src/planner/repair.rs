@@ -1,10 +1,14 @@
 //! Repairs of a running service: restarts replicas that have exited, readmits those that lost their votes,
 //! and asks for the replacement of those that cannot return.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use smr_machines::back_off::WELL_AFTER;
 use smr_node::{Cause, NodeStatus};
+use smr_records::blueprint::needed;
+use smr_records::change::Rejuvenation;
+use smr_records::error::DeployError;
+use smr_records::record::handover::Role;
 use smr_replica::Order;
 use smr_wire::{ReplicaId, Timestamp};
 
@@ -20,11 +24,6 @@ use crate::inventory::links::BrokenLinks;
 use crate::inventory::problem::{Problem, Verdict, replace_after};
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::risks::VitalReports;
-use crate::provider::back_off::{BackOff, WELL_AFTER};
-use crate::state::blueprint::needed;
-use crate::state::change::Rejuvenation;
-use crate::state::error::DeployError;
-use crate::state::handover::Role;
 
 /// A replica that reports another history than the others for this time has not healed by itself.
 const SUSPECT_AFTER: Duration = Duration::from_secs(60);
@@ -38,34 +37,9 @@ const REFRESH_AFTER: Duration = Duration::from_secs(60);
 /// Pause between two refreshes. A faulty member could ask for them without end.
 const REFRESH_AGAIN_MS: u64 = 3_600_000;
 
-/// Pause between two attempts to reach an abandoned replica. Each may delay repairs by some seconds.
-const ABANDONED_PAUSE: Duration = Duration::from_secs(20);
-
 /// Pause before the addresses are sent again, while a link is down. A machine that does not answer may delay
 /// repairs by some seconds each time.
 const ADDRESSES_PAUSE: Duration = Duration::from_secs(20);
-
-/// The recent restarts of replicas.
-#[derive(Default)]
-pub(super) struct Restarts {
-    attempts: BTreeMap<ReplicaId, BackOff>,
-    /// The earliest time for the next attempt to erase abandoned replicas.
-    next_erasure: Duration,
-    /// The time of the last plan.
-    now: Duration,
-}
-
-impl Restarts {
-    pub(super) fn performed(&mut self, step: &Step) {
-        if let Step::EraseAbandoned(_) = step {
-            self.next_erasure = self.now + ABANDONED_PAUSE;
-        }
-    }
-
-    pub(super) fn attempted(&mut self, replica: ReplicaId) {
-        self.attempts.entry(replica).or_default().attempted(self.now);
-    }
-}
 
 impl Round<'_> {
     /// Plans for a supervisor. A failure of one part does not hold up the others.

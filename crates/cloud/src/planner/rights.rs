@@ -5,13 +5,13 @@
 //!     --> it holds from its slot on
 //! ```
 //!
-//! Until then, each replica follows the list that it was sent ([`crate::state::local`]).
+//! Until then, each replica follows the list that it was sent ([`smr_records::local`]).
 
+use smr_records::record::Record;
 use smr_replica::Rights;
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
-use crate::state::record::Record;
 
 /// How far the log is with a part of the record.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,6 +41,7 @@ pub(crate) fn standing(record: &Record, replicas: &[ReplicaHealth]) -> Standing 
 #[cfg(test)]
 mod tests {
     use smr_crypto::PublicKey;
+    use smr_fixtures::blueprint;
     use smr_node::NodeStatus;
     use smr_plan::Clients;
     use smr_replica::Right;
@@ -48,7 +49,6 @@ mod tests {
     use super::*;
     use crate::inventory::diagnosis::tests::up;
     use crate::inventory::replica_health::ReplicaState;
-    use crate::state::service::tests::blueprint;
 
     fn reports(rights: &Rights) -> ReplicaHealth {
         let status = up(0).status().expect("it is up").clone();

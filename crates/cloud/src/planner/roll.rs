@@ -9,11 +9,13 @@
 use std::collections::BTreeSet;
 
 use smr_crypto::Digest;
+use smr_records::builds::{Builds, Runs};
+use smr_records::error::DeployError;
 use smr_replica::programs::Released;
 use smr_wire::ReplicaId;
 
+use super::candidate::Fallback;
 use super::news::Progress;
-use super::release::Fallback;
 use super::release_orders::beside;
 use super::round::{Halt, Planned, Round};
 use super::rules::Absence;
@@ -21,8 +23,6 @@ use super::startup::{Pending, Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::replica_health::{Part, ReplicaHealth};
-use crate::state::builds::{Builds, Runs};
-use crate::state::error::DeployError;
 
 impl Round<'_> {
     pub(super) fn begin_roll(&mut self, builds: Builds, kept: &Runs, up: &mut Startup) -> Planned {

@@ -1,17 +1,22 @@
 //! One call of the planner, and what the planner remembers between calls.
 
+mod transfers;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smr_crypto::IdentityKey;
+use smr_records::Wanted;
+use smr_records::error::{DeployError, GivenUp};
+use smr_records::record::Record;
 use smr_replica::Order;
 use smr_wire::{ReplicaId, ServiceId};
+use transfers::Transfers;
 
 use super::links::LinkWatch;
 use super::news::News;
-use super::repair::Restarts;
+use super::restarts::Restarts;
 use super::step::{Action, Step};
-use super::transfers::Transfers;
 use super::wait::Wait;
 use super::{Goal, Now, Plan};
 use crate::inventory::Inventory;
@@ -19,9 +24,6 @@ use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::present::Present;
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
 use crate::inventory::reports::Reports;
-use crate::state::Wanted;
-use crate::state::error::{DeployError, GivenUp};
-use crate::state::record::Record;
 
 /// Mostly timers. A planner that starts without them acts later or sooner, but just as safely.
 #[derive(Default)]

@@ -25,6 +25,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use smr_records::blueprint::needed;
+use smr_records::error::DeployError;
 use smr_wire::ReplicaId;
 
 use super::round::{Planned, Round};
@@ -34,8 +36,6 @@ use crate::inventory::given_up;
 use crate::inventory::links::BrokenLinks;
 use crate::inventory::replica_health::{Part, ReplicaHealth, statuses};
 use crate::inventory::reports::{Reports, last_release};
-use crate::state::blueprint::needed;
-use crate::state::error::DeployError;
 
 /// Under load, the reports of replicas that keep up differ by fewer slots.
 const TRAILING_SLOTS_MAX: u64 = 16;

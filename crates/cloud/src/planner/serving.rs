@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use smr_machines::rehearsal::READ_BYTES_PER_SECOND;
+use smr_records::error::DeployError;
+use smr_records::options::{DeployOptions, Losses};
+use smr_records::refusal::Refusal;
 use smr_replica::restart::left_out;
 use smr_wire::ReplicaId;
 
+use super::candidate::Fallback;
 use super::certificates::{Restart, size, standings};
 use super::news::Progress;
-use super::release::Fallback;
 use super::round::{Condition, Halt, Planned, Round};
 use super::startup::{Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::diagnosis::{Diagnosis, forgotten, has_voters, lost_disks, unheard};
 use crate::inventory::given_up;
-use crate::inventory::replays::Outlook;
+use crate::inventory::replays::{Outlook, differing_replay, outlook};
 use crate::inventory::replica_health::{ReplicaHealth, statuses};
-use crate::provider::rehearsal::READ_BYTES_PER_SECOND;
-use crate::state::error::DeployError;
-use crate::state::options::{DeployOptions, Losses};
-use crate::state::refusal::{DifferingReplay, Refusal};
 
 /// Once enough replicas serve, how long to wait for the others.
 const GRACE: Duration = Duration::from_secs(10);
@@ -143,13 +143,12 @@ impl Round<'_> {
 
     /// Reports replicas whose replay differs, and has them continue if the operator accepts that.
     fn judge_replay(&mut self, members: &[ReplicaHealth], options: &DeployOptions) -> Planned {
-        let Some(differing) = DifferingReplay::of(members) else { return Ok(()) };
+        let Some(differing) = differing_replay(members) else { return Ok(()) };
         let silent = self.lasts(Condition::ReplayDiffers);
         if silent.is_none() {
             self.report(Progress::ReplayDiffers { difference: differing.difference.clone() });
         }
-        let outlook =
-            differing.outlook(self.record.blueprint.faults.into(), members, silent.unwrap_or_default());
+        let outlook = outlook(self.record.blueprint.faults.into(), members, silent.unwrap_or_default());
         let accepts = options.consent.accepts_replay || options.consent.replaces_program;
         if !accepts && outlook == Outlook::Stopped {
             return Err(self.refuse(Refusal::Replay(differing)));
@@ -233,6 +232,10 @@ fn phases(replicas: &[ReplicaHealth]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::no_process;
+    use smr_records::Wanted;
+    use smr_records::record::{Record, ReplicaRecord};
     use smr_wire::Timestamp;
 
     use super::*;
@@ -242,10 +245,6 @@ mod tests {
     use crate::planner::news::News;
     use crate::planner::repair::tests::{machine, public};
     use crate::planner::{Goal, Now, Planner};
-    use crate::provider::process::no_process;
-    use crate::state::Wanted;
-    use crate::state::record::{Record, ReplicaRecord};
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn a_replica_that_is_not_waited_for_any_longer_is_named_however_slow_the_rounds_are() {

@@ -7,6 +7,7 @@
 //! ```
 
 use smr_plan::description::Scheduler;
+use smr_records::record::Record;
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, Settings, of_kind};
 use smr_replica::{AgreedSettings, FORMAT, Genesis, Scheduling};
 use smr_wire::ConfigurationNumber;
@@ -14,8 +15,7 @@ use smr_wire::client::ProofKind;
 
 use crate::inventory::replica_health::ReplicaHealth;
 use crate::inventory::reports::Reports;
-use crate::planner::preparation::distrusts;
-use crate::state::record::Record;
+use crate::planner::stages::distrusts;
 
 /// How far the replicas are with the agreed settings of the description.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -112,13 +112,13 @@ fn compare(asked: &Settings, reports: &Reports<'_>) -> Standing {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
     use smr_plan::Application;
     use smr_replica::{Config, FirstConfiguration};
 
     use super::*;
     use crate::inventory::diagnosis::tests::{four_with, up};
     use crate::inventory::replica_health::ReplicaState;
-    use crate::state::service::tests::blueprint;
 
     /// A replica that uses `settings`, and knows that these come next.
     fn reports(settings: &[(&str, u64)], order: u32, next: &[(&str, u64)]) -> ReplicaHealth {

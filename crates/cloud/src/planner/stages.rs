@@ -9,10 +9,11 @@ use smr_consensus::ProtocolName;
 use smr_crypto::PublicKey;
 use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
 use smr_plan::Blueprint;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_replica::{Member, Membership, Reconfiguration, Voters};
 use smr_wire::ReplicaId;
-
-use crate::state::error::DeployError;
+use smr_wire::client::FaultModel;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Shape {
@@ -141,6 +142,25 @@ fn stand_in(place: usize, is_new: bool) -> Member {
     };
     let (identity, channel, incarnation) = (key(0), key(1), key(2));
     Member { identity, channel, encryption: *ENCRYPTION, incarnation, address: String::new() }
+}
+
+/// The kinds of faults that a service survives, and those that it will.
+pub(crate) fn models(here: &Blueprint, wanted: &Blueprint) -> Result<[FaultModel; 2], DeployError> {
+    Ok([Shape::of(here)?, Shape::of(wanted)?].map(|shape| shape.protocol.profile().model))
+}
+
+/// Whether clients believe single replicas now, but cannot with the `wanted` protocol.
+pub(crate) fn distrusts(here: &Blueprint, wanted: &Blueprint) -> bool {
+    matches!(models(here, wanted), Ok([FaultModel::Crash, then]) if then != FaultModel::Crash)
+}
+
+/// Checks that these replicas exist and can be replaced while the service runs.
+pub(crate) fn replaceable(record: &Record, replicas: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
+    let (name, count) = (record.blueprint.name.clone(), usize::from(record.blueprint.replicas));
+    if let Some(replica) = replicas.iter().copied().find(|replica| replica.index() >= count) {
+        return Err(DeployError::NoReplica { name, replica, last: count - 1 });
+    }
+    if record.blueprint.faults == 0 { Err(DeployError::Unchangeable { name }) } else { Ok(()) }
 }
 
 #[cfg(test)]

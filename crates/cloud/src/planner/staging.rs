@@ -8,27 +8,27 @@
 
 use std::time::Duration;
 
-use smr_app::host::swap::Migrating;
+use smr_exec::host::swap::Migrating;
+use smr_machines::machine::Location;
+use smr_machines::rehearsal::{READ_BYTES_PER_SECOND, Rehearsal};
 use smr_node::operator::NodeStatus;
+use smr_records::blueprint::needed;
+use smr_records::builds::{Runs, Staged};
+use smr_records::error::DeployError;
 use smr_replica::Stage;
 use smr_replica::programs::Released;
 use smr_replica::staging::{Cancellation, Process, StagePlan};
 use smr_replica::vitals::StagingVitals;
 use smr_text::untrusted::one_line;
 
+use super::candidate::{Candidate, Fallback};
 use super::method::{Change, Method};
 use super::news::{News, Progress};
-use super::release::{Candidate, Fallback};
 use super::round::{Condition, Planned, Round};
 use super::startup::{Phase, Startup};
 use super::step::{Action, Step};
 use super::wait::Wait;
 use crate::inventory::replica_health::ReplicaHealth;
-use crate::provider::machine::Location;
-use crate::provider::rehearsal::{READ_BYTES_PER_SECOND, Rehearsal};
-use crate::state::blueprint::needed;
-use crate::state::builds::{Runs, Staged};
-use crate::state::error::DeployError;
 
 /// Time for a switch, besides that for reading the state and for conversions at rest.
 const SWITCH_MS: u64 = 10_000;

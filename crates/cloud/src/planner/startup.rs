@@ -13,23 +13,23 @@ use serde::Serialize;
 use smr_node::local::Local;
 use smr_os::files::FileError;
 use smr_plan::{Blueprint, Clients};
+use smr_records::blueprint::is_on_disk;
+use smr_records::error::{DeployError, NotConfigured};
+use smr_records::local::{self, local};
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 
-use super::agents::Renewal;
+use super::candidate::{Candidate, Fallback};
 use super::method::Fitness;
 use super::news::{News, Progress};
-use super::release::{Candidate, Fallback};
+use super::refit::Refit;
+use super::renewal::Renewal;
 use super::round::{Condition, Halt, Planned, Round};
-use super::scheduler::Refit;
 use super::step::{Action, Outcome, Step};
 use super::wait::Wait;
 use super::{Recovery, policy, rights, settings};
 use crate::inventory::{Detail, given_up};
-use crate::state::blueprint::is_on_disk;
-use crate::state::error::{DeployError, NotConfigured};
-use crate::state::local::{self, local};
-use crate::state::options::{DeployOptions, ProgramSource};
-use crate::state::record::Record;
 
 /// How long `up` waits until the log has its orders.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);

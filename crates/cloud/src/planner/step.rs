@@ -6,20 +6,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use smr_machines::Away;
+use smr_machines::rehearsal::Rehearsal;
 use smr_node::operator;
 use smr_plan::{Atomicity, Blueprint, Place};
+use smr_records::builds::{Builds, Runs};
+use smr_records::deposit::Deposit;
+use smr_records::disks::Disk;
+use smr_records::error::NotConfigured;
+use smr_records::record::handover::Successor;
 use smr_replica::witness::Accepted;
 use smr_replica::{Genesis, Order, Pairing, ReadmissionCertificate, Reconfiguration};
 use smr_wire::{ReplicaId, Slot};
 
 use super::method::Fitness;
-use crate::provider::Away;
-use crate::provider::rehearsal::Rehearsal;
-use crate::state::builds::{Builds, Runs};
-use crate::state::deposit::Deposit;
-use crate::state::disks::Disk;
-use crate::state::error::NotConfigured;
-use crate::state::handover::Successor;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Step {

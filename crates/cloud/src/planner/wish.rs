@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use smr_app::host::release::Report;
+use smr_exec::host::release::Report;
 use smr_plan::{Blueprint, PlaceName, ServiceName};
+use smr_records::blueprint::differences;
+use smr_records::change::{Change, Refresh};
+use smr_records::endpoints::OldEndpoints;
+use smr_records::error::DeployError;
+use smr_records::local::news;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 use smr_wire::client::FaultModel;
 
-use super::crossing::{add_this_machine, remote_places};
-use super::drain::{settled, with_drained};
-use super::preparation::{Preparation, distrusts, models};
-use super::stages::{Shape, Stage, stages};
+use super::crossing::{add_this_machine, moved, remote_places, stay_on_this_machine};
+use super::drain::{crowding, settled, with_drained};
+use super::preparation::Preparation;
+use super::stages::{Shape, Stage, distrusts, models, replaceable, stages};
 use super::wait::Wait;
-use crate::state::blueprint::differences;
-use crate::state::change::{Change, Refresh};
-use crate::state::endpoints::{OldEndpoints, is_local};
-use crate::state::error::DeployError;
-use crate::state::local::news;
-use crate::state::record::Record;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wish {
@@ -108,7 +108,7 @@ impl Wish {
                 let Change { crosses, is_ordered, unrecorded, .. } = change;
                 change = Change { crosses, is_ordered, unrecorded, ..Change::to(here.clone()) };
                 change.blueprint.spread.truncate(here.replicas.into());
-                change.stay_on_this_machine();
+                stay_on_this_machine(&mut change);
                 record.drained.retain(|place| !change.blueprint.spread.contains(place));
             }
         }
@@ -223,29 +223,23 @@ fn weaker(here: &Blueprint, asked: &Blueprint) -> Result<Option<String>, DeployE
     Ok(Some(reasons.join(", and ")).filter(|reasons| !reasons.is_empty()))
 }
 
-/// Checks that these replicas exist and can be replaced while the service runs.
-pub(crate) fn replaceable(record: &Record, replicas: &BTreeSet<ReplicaId>) -> Result<(), DeployError> {
-    let (name, count) = (record.blueprint.name.clone(), usize::from(record.blueprint.replicas));
-    if let Some(replica) = replicas.iter().copied().find(|replica| replica.index() >= count) {
-        return Err(DeployError::NoReplica { name, replica, last: count - 1 });
-    }
-    if record.blueprint.faults == 0 { Err(DeployError::Unchangeable { name }) } else { Ok(()) }
-}
-
-/// Replicas whose place differs. Without places, any place on this machine will do.
-pub(super) fn moved(here: &Blueprint, asked: &Blueprint) -> BTreeSet<ReplicaId> {
-    let count = here.spread.len().max(here.replicas.into()).min(asked.replicas.into());
-    let differs = |index: &usize| match asked.spread.get(*index) {
-        Some(place) => here.spread.get(*index) != Some(place),
-        None => !is_local(here.place_of(*index)),
-    };
-    (0..count).filter(differs).map(ReplicaId::at).collect()
+/// Plans a wish to drain a place, or to end that.
+///
+/// # Errors
+/// There is no such place, the others have no room, or the service survives no failure.
+pub fn drain_plan(record: &Record, wish: &Wish) -> Result<ChangePlan, DeployError> {
+    let mut wished = record.clone();
+    wish.clone().note(&mut wished)?;
+    let (before, after) = (record.wanted_blueprint(), wished.wanted_blueprint());
+    let weaker = if matches!(wish, Wish::Drain(_)) { crowding(before, after) } else { None };
+    Ok(ChangePlan { weaker, ..change_plan(&wished, after)? })
 }
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+
     use super::*;
-    use crate::state::service::tests::blueprint;
 
     fn with_places(spread: &[&str]) -> Blueprint {
         let mut with = blueprint("kv", 1);

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use crate::provider::agent::AgentError;
-use crate::provider::{Away, Handle, Provider, ProviderError, Remains, stop_all};
-use crate::state::record::Record;
+use smr_machines::agent::AgentError;
+use smr_machines::{Away, Handle, Provider, ProviderError, Remains, stop_all};
+use smr_records::record::Record;
 
 /// It never serves again, so it need not end in order.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,11 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use smr_app::host::release::Report;
 use smr_crypto::IdentityKey;
+use smr_exec::host::release::Report;
+use smr_machines::machine::{Beginning, Position, Request};
+use smr_machines::{Handle, Provider, Remains, stop_all};
 use smr_node::operator::{self, Client, OperatorError};
 use smr_node::{ExitReport, administrator, clock, members};
 use smr_plan::ProgramCost;
+use smr_records::Wanted;
+use smr_records::blueprint::counts_on_tpms;
+use smr_records::builds::{Before, Builds, Runs};
+use smr_records::error::DeployError;
+use smr_records::local::local;
+use smr_records::options::DeployOptions;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_replica::{Genesis, Order, Reconfiguration};
 use smr_transport::tls::ChannelKey;
 use smr_wire::ReplicaId;
@@ -24,19 +36,6 @@ use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
 use crate::planner::news::Progress;
 use crate::planner::step::{Action, Outcome, Step};
-use crate::provider::machine::{Beginning, Position, Request};
-use crate::provider::{Handle, Provider, Remains, stop_all};
-use crate::state::Wanted;
-use crate::state::blueprint::counts_on_tpms;
-use crate::state::builds::Builds;
-use crate::state::builds::{Before, Runs};
-use crate::state::error::DeployError;
-use crate::state::local::local;
-use crate::state::options::DeployOptions;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// How long a replica may take to exit before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,11 +49,11 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Lines of a log that explain the exit of a replica.
 const TAIL_LINES: usize = 12;
 
-pub(crate) struct Administrator<'a> {
+pub struct Administrator<'a> {
     pub(super) service: &'a ServiceDir,
     pub(super) options: &'a DeployOptions,
     pub(super) provider: &'a dyn Provider,
-    pub(crate) began: Instant,
+    pub began: Instant,
     /// Time limit for each report of a replica.
     pub(crate) ask_timeout: Duration,
     pub(crate) started: Vec<Handle>,
@@ -65,7 +64,7 @@ pub(crate) struct Administrator<'a> {
     /// The containers with entries that the program of the last rehearsal does not declare.
     pub(crate) undeclared: BTreeSet<String>,
     /// Of the last rehearsal.
-    pub(crate) report: Option<Report>,
+    pub report: Option<Report>,
     /// Gets the progress within a step.
     pub(crate) on_progress: &'a dyn Fn(Progress),
     /// The ports that new replicas of this machine got.
@@ -226,11 +225,7 @@ impl Executor for Administrator<'_> {
 }
 
 impl<'a> Administrator<'a> {
-    pub(crate) fn new(
-        service: &'a ServiceDir,
-        options: &'a DeployOptions,
-        provider: &'a dyn Provider,
-    ) -> Self {
+    pub fn new(service: &'a ServiceDir, options: &'a DeployOptions, provider: &'a dyn Provider) -> Self {
         let (began, started, is_releasing) = (Instant::now(), Vec::new(), Rc::default());
         Administrator {
             service,
@@ -386,7 +381,10 @@ impl<'a> Administrator<'a> {
     }
 
     /// Two processes with the same keys would contradict each other's votes.
-    pub(crate) async fn refuse_a_copy(
+    ///
+    /// # Errors
+    /// One of the `exited` replicas answers at its address.
+    pub async fn refuse_a_copy(
         &self,
         record: &Record,
         exited: &BTreeSet<ReplicaId>,

@@ -8,19 +8,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use smr_docker::DATA;
+use smr_machines::kubernetes::{self, PodVerb};
+use smr_machines::{ProviderError, docker, spawn, ssh};
 use smr_node::atomicity::{self, Declared};
 use smr_os::files::FileError;
 use smr_pack::{PACKAGES_FLAG, Pack, Scratch, WARNING, is_confined};
 use smr_plan::{Blueprint, Place, PlaceKind};
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
+use smr_records::service::ServiceDir;
 use smr_text::untrusted::one_line;
 use tokio::process::Command;
 use tokio::time::timeout;
-
-use crate::provider::kubernetes::{self, PodVerb};
-use crate::provider::{ProviderError, docker, spawn, ssh};
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
-use crate::state::service::ServiceDir;
 
 /// A pack unpacks its files, and gives its application a minute to start.
 const PACK_TIMEOUT: Duration = Duration::from_secs(180);
@@ -126,7 +125,7 @@ pub(crate) async fn check_pod_image(place: &Place) -> Result<(), ProviderError> 
 
 /// Checks that the application of a pack starts at a place, or else on this machine. The caller holds the
 /// lock of the service.
-pub(crate) async fn check_machine(
+pub async fn check_machine(
     service: &ServiceDir,
     place: Option<&Place>,
     pack: &Path,

@@ -1,34 +1,11 @@
-//! Derives from the record what a service needs in Kubernetes clusters, and writes its disruption budgets.
+//! Writes the disruption budgets of a service in Kubernetes clusters.
 
+use smr_machines::kubernetes::budget;
 use smr_plan::{Blueprint, Place};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 
 use super::administrator::Administrator;
-use crate::inventory::targets;
-use crate::provider::Handle;
-use crate::provider::kubernetes::{Footprint, budget};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::service::{ServiceDir, ServiceError};
-
-impl ServiceDir {
-    /// # Errors
-    /// Neither the genesis nor the administrator's key can be read.
-    pub fn footprint(&self, record: &Record) -> Result<Footprint, ServiceError> {
-        let started = |handle: &Handle| handle.agent().filter(|away| !away.is_unfinished()).cloned();
-        Ok(Footprint {
-            service: self.name().clone(),
-            first: self.first_administrator()?,
-            members: record.handles().iter().filter_map(started).collect(),
-            partner: record.partner().and_then(started),
-            is_changing: record.change.is_some(),
-        })
-    }
-
-    /// The port at which the last supervisor has its metrics.
-    pub fn supervisor_port(&self) -> Option<u16> {
-        Some(targets::supervisor(self)?.port())
-    }
-}
 
 impl Administrator<'_> {
     /// Writes the budget at a place that gets a replica in `placed`, before that replica exists.

@@ -1,12 +1,12 @@
 //! Copies the program that a description names.
 
 use smr_plan::{Atomicity, Blueprint};
+use smr_records::builds::Builds;
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
 
 use super::administrator::Administrator;
 use super::described::{Answer, Described};
-use crate::state::builds::Builds;
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
 
 impl Administrator<'_> {
     /// Stores copies of the described builds, which must contain the application of the service.

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use smr_machines::machine::Request;
 use smr_node::operator::Client;
 use smr_node::threads;
 use smr_pack::confinement::Limits;
+use smr_records::blueprint::is_away;
+use smr_records::error::{DeployError, NotConfigured};
+use smr_records::local::local;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::start::{command_threads, cores_here};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, running};
-use crate::provider::machine::Request;
-use crate::state::blueprint::is_away;
-use crate::state::error::{DeployError, NotConfigured};
-use crate::state::local::local;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
 
 impl Administrator<'_> {
     /// Returns the running replicas that may still follow earlier values. One that is not `unconfigured` has

@@ -14,6 +14,11 @@ use std::path::PathBuf;
 use smr_node::backup::Restored;
 use smr_node::identity::{Identity, stored_identity};
 use smr_node::store::{converted_dir, discard_converted};
+use smr_records::builds::Builds;
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::service::remove_tree;
 use smr_replica::{Genesis, Snapshot};
 use smr_text::replicas::names;
 use smr_wire::ReplicaId;
@@ -22,11 +27,6 @@ use super::administrator::Administrator;
 use crate::salvage::execution::{self, Executable, Log};
 use crate::salvage::judgement::{Size, judge};
 use crate::salvage::reading::Stores;
-use crate::state::builds::Builds;
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::service::remove_tree;
 
 impl Administrator<'_> {
     /// Writes the stores with which the stopped replicas continue under `builds`. Stores of the current

@@ -1,19 +1,19 @@
 //! Sends the files of a restored or rescued service to its places.
 
 use futures_util::future::try_join_all;
+use smr_machines::machine::Request;
+use smr_machines::{Handle, Remains, Spot, Transfer};
 use smr_node::initial_state;
 use smr_pack::Scratch;
 use smr_plan::{Place, PlaceKind};
+use smr_records::endpoints::spot;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::remove_tree;
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
-use super::start::spot;
-use crate::provider::machine::Request;
-use crate::provider::{Handle, Remains, Spot, Transfer};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::remove_tree;
 
 impl Administrator<'_> {
     /// Moves the directory of a replica to its place, if it still waits on this machine. The record names the
@@ -75,10 +75,10 @@ pub(super) fn unrecorded_at(record: &Record, replica: ReplicaId, place: Option<&
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{at_places, blueprint};
+    use smr_records::change::Change;
+
     use super::*;
-    use crate::planner::drain::tests::at_places;
-    use crate::state::change::Change;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn the_further_replica_of_an_interrupted_change_is_unrecorded() {

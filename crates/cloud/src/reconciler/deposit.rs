@@ -1,19 +1,19 @@
 //! Stores a copy of the record at the agents.
 
 use futures_util::future::join_all;
+use smr_machines::machine::Request;
+use smr_machines::machine::deposit::digest;
+use smr_machines::{Handle, Provider};
 use smr_node::clock;
+use smr_records::deposit::Deposit;
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::revision::{Behind, Revision};
+use smr_records::service::{ServiceDir, ServiceError};
 
 use crate::inventory::deposits::quorum;
-use crate::provider::machine::Request;
-use crate::provider::machine::deposit::digest;
-use crate::provider::{Handle, Provider};
-use crate::state::deposit::Deposit;
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::revision::{Behind, Revision};
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// Fails unless `needed` agents of members have the deposit afterwards.
 pub(crate) async fn deposit(

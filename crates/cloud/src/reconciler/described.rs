@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rustix::fs::{Access, access};
+use smr_machines::spawn;
 use smr_node::atomicity::{self, Declared};
 use smr_os::files::FileError;
 use smr_pack::{PACKAGES_DIR, Pack, PackError, Scratch};
 use smr_plan::{Application, Atomicity, Blueprint};
+use smr_records::builds::Builds;
+use smr_records::error::DeployError;
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::programs::Programs;
+use smr_records::secret::next_secret;
+use smr_records::service::ServiceDir;
 use tokio::time::timeout;
 
 use super::asking::{Started, ask_at, ask_pack, asking, check_confinement, printed_name, warning_of};
 use super::source::{Images, Source, Syncing, images};
-use crate::provider::spawn;
-use crate::state::builds::Builds;
-use crate::state::error::DeployError;
-use crate::state::options::{DeployOptions, ProgramSource};
-use crate::state::programs::Programs;
-use crate::state::secret::next_secret;
-use crate::state::service::ServiceDir;
 
 const NAME_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) struct Described {
+pub struct Described {
     /// One for each build.
     pub(super) files: Vec<PathBuf>,
     pub(super) application: Application,
@@ -49,16 +49,19 @@ pub(crate) struct Described {
 }
 
 /// What the builds of a program report about their application.
-pub(crate) struct Answer {
-    pub(crate) name: String,
-    pub(crate) atomicity: Atomicity,
+pub struct Answer {
+    pub name: String,
+    pub atomicity: Atomicity,
     /// A sentence for each part of the code that stays installed, and for an own `snapshot`.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl Described {
     /// The caller holds the lock of the service.
-    pub(crate) async fn of(
+    ///
+    /// # Errors
+    /// The program cannot be packed.
+    pub async fn of(
         service: &ServiceDir,
         blueprint: &Blueprint,
         options: &DeployOptions,
@@ -129,7 +132,10 @@ impl Described {
     }
 
     /// Asks all builds for their application. They must agree.
-    pub(crate) async fn ask(&self) -> Result<Answer, DeployError> {
+    ///
+    /// # Errors
+    /// A build does not answer, or differs from the first one.
+    pub async fn ask(&self) -> Result<Answer, DeployError> {
         let mut answers: Vec<Answer> = Vec::new();
         for (build, file) in self.files.iter().enumerate() {
             let answer = self.ask_build(build, file).await?;
@@ -154,7 +160,10 @@ impl Described {
 
     /// Stores copies of the builds, whose application is `name`. The service runs the original of a build if
     /// its copy does not run, or names another application.
-    pub(crate) async fn keep(&self, programs: &Programs, name: &str) -> Result<Builds, DeployError> {
+    ///
+    /// # Errors
+    /// A build cannot be copied, or has another format.
+    pub async fn keep(&self, programs: &Programs, name: &str) -> Result<Builds, DeployError> {
         let mut kept = Vec::new();
         for (index, original) in self.files.iter().enumerate() {
             if matches!(self.application, Application::Program(_)) && !self.are_known {

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use smr_plan::Blueprint;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_replica::vitals::RiskKind;
 use smr_wire::client::FaultModel;
 use tokio::time::sleep;
@@ -11,8 +13,6 @@ use super::administrator::Administrator;
 use crate::inventory::collection::look;
 use crate::inventory::risks::Risk;
 use crate::inventory::stalls::common_state;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// Most checkpoints form before the first look.
 const LOOK: Duration = Duration::from_secs(1);

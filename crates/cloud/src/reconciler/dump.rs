@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use smr_machines::Provider;
 use smr_node::operator::{Client, OperatorError};
 use smr_plan::ServiceName;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_wire::ReplicaId;
 
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all, check_current, places};
-use crate::provider::Provider;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// Enough for the largest state on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(900);

@@ -6,8 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use smr_crypto::{IdentityKey, PublicKey};
+use smr_machines::{Handle, Provider};
 use smr_node::operator::{Client, OperatorError, Order};
 use smr_node::{NodeStatus, Public};
+use smr_records::blueprint::finished_needed;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::confirmation::Interrupted;
 use smr_replica::{CheckpointOrder, Interruption, Reversal};
 use smr_transport::tls::ChannelKey;
@@ -18,10 +22,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::inventory::collection::ASK_TIMEOUT;
 use crate::inventory::reports::Reports;
-use crate::provider::{Handle, Provider};
-use crate::state::blueprint::finished_needed;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// How long a service may take to finish before it is stopped.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -198,10 +198,10 @@ pub(super) async fn interrupt(client: &mut Client, order: Interruption) -> Resul
 }
 
 /// The administrator's key, and the service for which it signs.
-pub(crate) type Signer = (IdentityKey, ServiceId);
+pub type Signer = (IdentityKey, ServiceId);
 
 /// Lets the service take a checkpoint at once. `None` if too few replicas report.
-pub(crate) fn checkpoint_order((key, service): &Signer, reports: &Reports<'_>) -> Option<Order> {
+pub fn checkpoint_order((key, service): &Signer, reports: &Reports<'_>) -> Option<Order> {
     let last = reports.reached(|status| status.programs.last_checkpoint()).flatten()?;
     Some(Order::Signed(CheckpointOrder::sign(key, *service, last).into()))
 }
@@ -227,16 +227,17 @@ fn most_done(states: &[Finishing]) -> Option<(usize, Slot)> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+    use smr_crypto::Digest;
+    use smr_fixtures::blueprint;
+    use smr_machines::process::Processes;
+    use smr_records::service::Home;
+    use smr_replica::programs::Released;
+    use tokio::sync::Barrier;
+
     use super::*;
     use crate::inventory::collection::tests::replica;
     use crate::inventory::diagnosis::tests::{four_with, up};
-    use crate::provider::process::Processes;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
-    use serde_json::json;
-    use smr_crypto::Digest;
-    use smr_replica::programs::Released;
-    use tokio::sync::Barrier;
 
     #[tokio::test]
     async fn replicas_finish_in_parallel_over_one_connection_each() {

@@ -16,11 +16,11 @@ use smr_node::program::digest;
 use smr_os::files::{Secrecy, private_dir, write_atomically};
 use smr_pack::{PACKAGES_FLAG, Pack, Scratch, TRIAL_VERB};
 use smr_plan::{Application, Blueprint, Fuzzing, ProgramCost};
+use smr_records::error::DeployError;
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
 
 use super::described::Described;
-use crate::state::error::DeployError;
-use crate::state::options::DeployOptions;
-use crate::state::service::Home;
 
 /// The folder of a home with verdicts and their scripts.
 const VERDICTS_DIR: &str = "fuzzed";

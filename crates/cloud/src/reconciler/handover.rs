@@ -1,20 +1,20 @@
 //! Starts, pairs and erases the second replica of a planned replacement.
 
+use smr_machines::machine::Request;
+use smr_machines::process::unstarted_in;
+use smr_machines::{Handle, ProviderError, Remains, Spot, kubernetes};
 use smr_node::operator::Client;
+use smr_records::endpoints::spot;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record::handover::Successor;
+use smr_records::record_store::RecordStore;
 use smr_replica::{Order, Pairing, Reconfiguration};
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
-use super::start::spot;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::planner::step::PartnerAction;
-use crate::provider::machine::Request;
-use crate::provider::process::unstarted_in;
-use crate::provider::{Handle, ProviderError, Remains, Spot, kubernetes};
-use crate::state::error::DeployError;
-use crate::state::handover::Successor;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
 
 impl Administrator<'_> {
     pub(super) async fn act_on_partner(

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use smr_crypto::{Digest, IdentityKey};
 use smr_node::operator::Client;
+use smr_records::blueprint::needed;
+use smr_records::record::Record;
+use smr_records::service::{ServiceDir, ServiceError};
 use smr_replica::Order;
 use smr_replica::vitals::Vitals;
 use smr_wire::ServiceId;
 use tokio::time::{Instant, sleep};
 
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
-use crate::state::blueprint::needed;
-use crate::state::record::Record;
-use crate::state::service::{ServiceDir, ServiceError};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -22,19 +22,22 @@ pub(super) const POLL: Duration = Duration::from_millis(50);
 /// A silent replica delays each round by this. It doubles while too few replicas answer.
 const FIRST_LIMIT: Duration = Duration::from_millis(250);
 
-pub(crate) struct Sender<'a> {
+pub struct Sender<'a> {
     service: &'a ServiceDir,
     record: &'a Record,
     limit: Duration,
 }
 
 impl<'a> Sender<'a> {
-    pub(crate) fn new(service: &'a ServiceDir, record: &'a Record) -> Sender<'a> {
+    pub fn new(service: &'a ServiceDir, record: &'a Record) -> Sender<'a> {
         Sender { service, record, limit: FIRST_LIMIT }
     }
 
     /// The vitals of n-f replicas or more.
-    pub(crate) async fn vitals(&mut self) -> Result<Vec<Vitals>, OrderError> {
+    ///
+    /// # Errors
+    /// Too few replicas answer.
+    pub async fn vitals(&mut self) -> Result<Vec<Vitals>, OrderError> {
         let needed = needed(&self.record.blueprint);
         loop {
             let is_last = self.limit == ASK_TIMEOUT;
@@ -49,7 +52,10 @@ impl<'a> Sender<'a> {
     }
 
     /// Returns the number of the order once f+1 replicas have admitted it. `sign` gives its digest too.
-    pub(crate) async fn submit(
+    ///
+    /// # Errors
+    /// The order cannot be signed, or the replicas do not admit it in time.
+    pub async fn submit(
         &mut self,
         sign: impl Fn(&IdentityKey, ServiceId, u32) -> (Digest, Order),
     ) -> Result<u32, OrderError> {

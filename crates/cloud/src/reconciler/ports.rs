@@ -6,19 +6,19 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use smr_machines::enrolment::{PORT_TIMEOUT, ports};
+use smr_machines::{ProviderError, Tenancy, any};
 use smr_node::monitoring::MonitoringAddress;
 use smr_plan::Place;
+use smr_records::endpoints::{is_in_range, is_open, port_for, split};
+use smr_records::record::Record;
+use smr_records::record::handover::Successor;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
 use super::administrator::Administrator;
-use crate::provider::enrolment::{PORT_TIMEOUT, ports};
-use crate::provider::{ProviderError, Tenancy, any};
-use crate::state::endpoints::{is_in_range, is_open, port_for, split};
-use crate::state::handover::Successor;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::{Home, ServiceDir};
 
 const POLL: Duration = Duration::from_millis(20);
 

@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use smr_crypto::Digest;
+use smr_machines::{Remains, stop_all};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::remove_tree;
 
 use super::administrator::Administrator;
 use super::delivery::unrecorded;
@@ -10,11 +15,6 @@ use super::{Executor, Reconciler};
 use crate::planner::news::Progress;
 use crate::planner::recovery::{Attempt, Sequel, Source};
 use crate::planner::{Goal, Planner};
-use crate::provider::{Remains, stop_all};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::record_store::RecordStore;
-use crate::state::service::remove_tree;
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -32,7 +32,9 @@ pub(crate) async fn settle(
 }
 
 impl Administrator<'_> {
-    pub(crate) async fn settle_restore(mut self, request: Digest) -> Result<Sequel, DeployError> {
+    /// # Errors
+    /// A rescue is unfinished, or an earlier attempt cannot be resolved.
+    pub async fn settle_restore(mut self, request: Digest) -> Result<Sequel, DeployError> {
         let service = self.service;
         if let Some(aside) = service.interrupted_rescue() {
             return Err(DeployError::HalfRescued { name: service.name().clone(), aside });
@@ -47,7 +49,9 @@ impl Administrator<'_> {
         Ok(Sequel::Begin)
     }
 
-    pub(crate) async fn settle_rescue(mut self, request: Digest) -> Result<Sequel, DeployError> {
+    /// # Errors
+    /// An earlier attempt cannot be resolved.
+    pub async fn settle_rescue(mut self, request: Digest) -> Result<Sequel, DeployError> {
         let service = self.service;
         if service.record()?.is_none() {
             service.put_back()?;

@@ -8,10 +8,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use smr_app::host::release::Report;
+use smr_exec::host::release::Report;
+use smr_machines::machine::{Reply, Request};
+use smr_machines::rehearsal::{Found, Rehearsal, Stage};
+use smr_machines::{Handle, ProviderError};
 use smr_node::NodeStatus;
 use smr_node::operator::{Client, NodePhase, OperatorError, Order};
 use smr_plan::Application;
+use smr_records::blueprint::needed;
+use smr_records::builds::Builds;
+use smr_records::error::DeployError;
+use smr_records::options::ProgramSource;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
 use smr_replica::Interruption;
 use smr_replica::confirmation::Interrupted;
 use smr_sdk_host::limits::ANSWER_TIMEOUT as START_TIMEOUT;
@@ -24,15 +33,6 @@ use super::finish::{INTERRUPT_AFTER, checkpoint_order, interrupt, interruption};
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::inventory::reports::Reports;
 use crate::planner::news::Progress;
-use crate::provider::machine::{Reply, Request};
-use crate::provider::rehearsal::{Found, Rehearsal, Stage};
-use crate::provider::{Handle, ProviderError};
-use crate::state::blueprint::needed;
-use crate::state::builds::Builds;
-use crate::state::error::DeployError;
-use crate::state::options::ProgramSource;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
 
 /// How long the trial waits for a checkpoint, before it takes an earlier one.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);

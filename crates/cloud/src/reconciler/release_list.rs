@@ -1,9 +1,9 @@
 //! Keeps the list of releases up to date.
 
-use crate::state::programs::Programs;
-use crate::state::record_store::RecordStore;
-use crate::state::releases::Release;
-use crate::state::service::ServiceDir;
+use smr_records::programs::Programs;
+use smr_records::record_store::RecordStore;
+use smr_records::releases::Release;
+use smr_records::service::ServiceDir;
 
 /// Stores the selected program as a release, and the target of a rollback that follows. A full disk does not
 /// prevent a service from coming up, so a failure only leaves the list behind.

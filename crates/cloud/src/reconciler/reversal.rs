@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use smr_machines::Provider;
 use smr_node::operator::Client;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::Reversal;
 use smr_wire::Slot;
 
 use super::finish::finish_with;
 use crate::inventory::collection::{ASK_TIMEOUT, ask_all};
 use crate::inventory::reports::reached;
-use crate::provider::Provider;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// A late command or a checkpoint makes the order obsolete. Both are rare while replicas finish.
 const ATTEMPTS: usize = 4;

@@ -11,13 +11,12 @@ use smr_node::program::digest;
 use smr_os::files::FileError;
 use smr_pack::{Draft, Pack, PackError, Packer, confinement, is_confined, upload};
 use smr_plan::{Application, Backups, Blueprint, Place};
+use smr_records::blueprint::is_on_disk;
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::programs::Programs;
+use smr_records::secret::next_secret;
+use smr_records::service::ServiceDir;
 use smr_sdk_host::Secret;
-
-use crate::state::blueprint::is_on_disk;
-use crate::state::options::{DeployOptions, ProgramSource};
-use crate::state::programs::Programs;
-use crate::state::secret::next_secret;
-use crate::state::service::ServiceDir;
 
 pub(super) enum Source {
     File(PathBuf),
@@ -197,11 +196,10 @@ pub(super) fn images(blueprint: &Blueprint, build: usize) -> Images {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::{at_places, blueprint};
     use smr_plan::Commands;
 
     use super::*;
-    use crate::planner::drain::tests::at_places;
-    use crate::state::service::tests::blueprint;
 
     #[tokio::test]
     async fn a_pack_is_the_same_on_this_machine_and_in_images() {

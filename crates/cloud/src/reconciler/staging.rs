@@ -2,19 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use smr_app::state::MigrationKind;
+use smr_machines::machine::Request;
 use smr_os::files::FileError;
 use smr_pack::{Pack, Scratch};
+use smr_records::builds::{Builds, Program};
+use smr_records::error::DeployError;
+use smr_records::programs::Programs;
+use smr_records::record::Record;
+use smr_state::MigrationKind;
 use smr_wire::ReplicaId;
 
 use super::administrator::Administrator;
 use super::described::is_script;
 use crate::planner::method::Fitness;
-use crate::provider::machine::Request;
-use crate::state::builds::{Builds, Program};
-use crate::state::error::DeployError;
-use crate::state::programs::Programs;
-use crate::state::record::Record;
 
 impl Administrator<'_> {
     /// After the rehearsal of the `next` builds.

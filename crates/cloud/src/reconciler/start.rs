@@ -4,11 +4,21 @@
 
 use std::num::NonZeroUsize;
 
+use smr_machines::machine::Request;
+use smr_machines::{Handle, Launch, Remains, Spot, Tenancy, ssh};
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::BackingName;
 use smr_node::{Cause, ExitReport};
 use smr_pack::confinement::{Limits, check_limits};
 use smr_plan::{Application, Blueprint, Place, PlaceKind};
+use smr_records::blueprint::CoreKind;
+use smr_records::endpoints::{split, spot};
+use smr_records::error::DeployError;
+use smr_records::local::local;
+use smr_records::programs::Programs;
+use smr_records::record::handover::Successor;
+use smr_records::record::{Record, ReplicaRecord};
+use smr_records::record_store::RecordStore;
 use smr_replica::programs::Right;
 use smr_wire::ReplicaId;
 
@@ -18,15 +28,6 @@ use super::delivery::unrecorded_at;
 use super::ports::{listen, metrics};
 use crate::inventory::collection::exit_report;
 use crate::inventory::replica_health::needed_program;
-use crate::provider::machine::Request;
-use crate::provider::{Handle, Launch, Remains, Spot, Tenancy, ssh};
-use crate::state::endpoints::{port_for, split};
-use crate::state::error::DeployError;
-use crate::state::handover::Successor;
-use crate::state::local::local;
-use crate::state::programs::Programs;
-use crate::state::record::{CoreKind, Record, ReplicaRecord};
-use crate::state::record_store::RecordStore;
 
 impl Administrator<'_> {
     /// Starts a known replica at its old address.
@@ -255,19 +256,6 @@ impl Administrator<'_> {
     }
 }
 
-/// Where a replica runs that is not a process of this machine. `before` is its last start.
-pub(crate) fn spot(record: &Record, replica: usize, before: Option<&ReplicaRecord>) -> Option<Spot> {
-    let place = record.blueprint.place_of(replica).filter(|place| place.kind != PlaceKind::Here)?;
-    Some(Spot {
-        place: place.clone(),
-        service: record.blueprint.name.clone(),
-        replica: ReplicaId::at(replica),
-        is_interim: before.is_some_and(ReplicaRecord::is_interim),
-        before: before.map(|before| before.handle.clone()),
-        port: record.endpoint(ReplicaId::at(replica)).and_then(|endpoint| port_for(endpoint, Some(place))),
-    })
-}
-
 pub(super) fn cores_here() -> NonZeroUsize {
     std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN)
 }
@@ -309,8 +297,7 @@ mod tests {
 
     #[test]
     fn the_commands_of_a_rust_program_get_all_cores_unless_its_place_has_a_limit() {
-        let (mut four, cores) =
-            (crate::state::service::tests::blueprint("kv", 1), NonZeroUsize::new(8).unwrap());
+        let (mut four, cores) = (smr_fixtures::blueprint("kv", 1), NonZeroUsize::new(8).unwrap());
         assert_eq!(command_threads(&four, None, cores).get(), 2);
         four.application = Application::Program("bank".to_owned());
         assert_eq!((command_threads(&four, None, cores).get(), share(&four, cores).get()), (8, 2));

@@ -1,6 +1,8 @@
 //! Sends the administrator's order for timers, and waits until it is complete.
 
-use smr_app::host::timers::TimerChange;
+use smr_exec::host::timers::TimerChange;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::TimerOrder;
 use smr_replica::orders::timers::CHANGE_BYTES_MAX;
 use smr_replica::vitals::Vitals;
@@ -8,12 +10,13 @@ use tokio::time::{Instant, sleep};
 
 use super::numbered::{OrderError, POLL, Sender, TIMEOUT};
 use crate::inventory::reports::reached;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// Returns once f+1 replicas have applied the change to all timers, so it affects none that is set later.
 /// `on_progress` gets the number of timers that they have read.
-pub(crate) async fn order(
+///
+/// # Errors
+/// As for [`submit`] and [`complete`].
+pub async fn order(
     service: &ServiceDir,
     record: &Record,
     change: TimerChange,
@@ -24,7 +27,10 @@ pub(crate) async fn order(
 }
 
 /// Returns the number of the order once f+1 replicas have admitted it.
-pub(crate) async fn submit(
+///
+/// # Errors
+/// The change is too long, or the replicas do not admit it.
+pub async fn submit(
     service: &ServiceDir,
     record: &Record,
     change: TimerChange,
@@ -40,7 +46,10 @@ pub(crate) async fn submit(
 }
 
 /// Waits for the last batch of an admitted order.
-pub(crate) async fn complete(
+///
+/// # Errors
+/// The replicas make no progress.
+pub async fn complete(
     service: &ServiceDir,
     record: &Record,
     number: u32,

@@ -7,9 +7,12 @@ use serde::Serialize;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Batch, Entry, EntryBody};
 use smr_crypto::Digest;
+use smr_machines::spawn;
 use smr_migrate::tail::{self, Rules};
 use smr_node::identity::stored_identity;
 use smr_node::replay::{DIFFERS, Draft, Endless, VERB, accept_changes, endless, result, succeed};
+use smr_records::refusal::CAUSE;
+use smr_records::service::remove_tree;
 use smr_replica::system::SystemState;
 use smr_replica::{Configuration, Order, Snapshot};
 use smr_text::replicas::names;
@@ -20,9 +23,6 @@ use tokio::process::Command;
 use super::judgement::{Certified, Judgement, Proven};
 use super::reading::Stores;
 use super::results::Expected;
-use crate::provider::spawn;
-use crate::state::refusal::CAUSE;
-use crate::state::service::remove_tree;
 
 const REORDERS: &str = "its scheduler ran the last commands side by side, and this release might order their locks \
     differently. Start it once with an intermediate release, as docs/operating/upgrade.md says, or accept that with \
@@ -40,7 +40,7 @@ pub enum Log {
 }
 
 /// The program that executes a log.
-pub(crate) enum Executable {
+pub enum Executable {
     /// The one that has written it.
     Own(PathBuf),
     /// The same application with the current `smrcloud`, in the place of an earlier one.
@@ -48,18 +48,21 @@ pub(crate) enum Executable {
 }
 
 /// The state with which the service can continue, in the current format.
-pub(crate) struct State {
-    pub(crate) snapshot: Snapshot,
+pub struct State {
+    pub snapshot: Snapshot,
     /// The last slot with commands in it.
-    pub(crate) last: Slot,
-    pub(crate) endless: Option<Endless>,
+    pub last: Slot,
+    pub endless: Option<Endless>,
 }
 
 /// A state with its certificate, which has no votes if a program has computed the state.
 type Found = (CheckpointCertificate, Snapshot);
 
 /// The newest proven state, or in words why there is none. `dir` is used for drafts.
-pub(crate) async fn state(
+///
+/// # Errors
+/// The stores prove no state, or the program cannot execute their log.
+pub async fn state(
     program: impl FnOnce(usize, FirstProgram) -> Result<Executable, String>,
     stores: &Stores,
     judgement: &Judgement,
@@ -165,10 +168,10 @@ fn slots(stores: &Stores, proven: &Proven) -> Vec<(Slot, Batch)> {
 
 /// The program with which a log begins.
 #[derive(Clone, Copy)]
-pub(crate) struct FirstProgram {
-    pub(crate) build: Option<Digest>,
+pub struct FirstProgram {
+    pub build: Option<Digest>,
     /// Whether a staged release may change it on the way.
-    pub(crate) may_change: bool,
+    pub may_change: bool,
 }
 
 fn first_program(system: &SystemState, slots: &[(Slot, Batch)]) -> FirstProgram {
@@ -182,7 +185,7 @@ fn first_program(system: &SystemState, slots: &[(Slot, Batch)]) -> FirstProgram 
 }
 
 /// Why a replay has failed, given its standard error.
-pub(crate) fn exit_reason(errors: &[u8], status: ExitStatus) -> String {
+pub fn exit_reason(errors: &[u8], status: ExitStatus) -> String {
     let said = String::from_utf8_lossy(errors);
     // A panic ends with a note.
     let last = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with("note:"));

@@ -96,7 +96,7 @@ pub struct Proven {
     pub gap: Option<Slot>,
     /// The slots to execute, with the digests of their batches. `None` stands for an empty batch.
     #[serde(skip)]
-    pub(crate) log: Vec<(Slot, Option<Digest>)>,
+    pub log: Vec<(Slot, Option<Digest>)>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -12,23 +12,23 @@ use smr_crypto::{Digest, Verifier};
 use smr_node::identity::stored_identity;
 use smr_node::survivor::Survivor;
 use smr_node::{Public, members};
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::witness::Witness;
 use smr_replica::{Configuration, Genesis, Snapshot, Voters};
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use super::judgement::{Remains, State};
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// Number of valid signatures to cache, because several replicas have the same certificates.
 const SIGNATURES_REMEMBERED: usize = 1 << 14;
 
 /// The stores of a service, with everything that is proven in them.
-pub(crate) struct Stores {
-    pub(crate) genesis: Genesis,
+pub struct Stores {
+    pub genesis: Genesis,
     /// That of each replica in the record.
-    pub(crate) directories: Vec<PathBuf>,
-    pub(crate) remains: BTreeMap<ReplicaId, Remains>,
+    pub directories: Vec<PathBuf>,
+    pub remains: BTreeMap<ReplicaId, Remains>,
     pub(crate) survivors: BTreeMap<ReplicaId, Survivor>,
     /// The group of each configuration that a certified state names.
     groups: BTreeMap<ConfigurationNumber, Group>,
@@ -36,7 +36,7 @@ pub(crate) struct Stores {
 
 impl Stores {
     /// Reads the stores of all replicas except those in `without`.
-    pub(crate) fn read(
+    pub fn read(
         service: &ServiceDir,
         record: &Record,
         directories: Vec<PathBuf>,
@@ -199,7 +199,7 @@ impl Stores {
     }
 
     /// The group of the last configuration that is known.
-    pub(crate) fn group(&self) -> &Group {
+    pub fn group(&self) -> &Group {
         self.groups.last_key_value().expect("the first one is known").1
     }
 

@@ -9,6 +9,9 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 
 use smr_crypto::Digest;
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_records::record::recovery::{Key, OpenRecovery};
+use smr_records::record_store::RecordStore;
 
 use super::executor::Model;
 use super::world::World;
@@ -17,10 +20,6 @@ use crate::planner::Goal;
 use crate::planner::recovery::{Sequel, Source};
 use crate::planner::startup::Startup;
 use crate::reconciler::recovery::settle;
-use crate::recovery::rescue::Key;
-use crate::state::options::{DeployOptions, ProgramSource};
-use crate::state::record_store::RecordStore;
-use crate::state::recovery::OpenRecovery;
 
 pub(super) const FIRST_SEED: u64 = 3_000_000;
 

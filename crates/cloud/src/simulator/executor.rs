@@ -9,8 +9,17 @@ use std::task::Poll;
 use std::time::Duration;
 
 use smr_crypto::IdentityKey;
+use smr_machines::ProviderError;
+use smr_machines::machine::{Location, Seen, Store};
+use smr_machines::rehearsal::Rehearsal;
 use smr_node::operator;
 use smr_node::serve::PublicFile;
+use smr_records::Wanted;
+use smr_records::blueprint::{counts_on_cores, finished_needed, is_away};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record_store::{Lock, RecordStore};
+use smr_records::service::ServiceError;
 use smr_replica::{Incarnations, Order};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
@@ -23,16 +32,7 @@ use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
 use crate::planner::method::Fitness;
 use crate::planner::step::{Action, Outcome, Step};
-use crate::provider::ProviderError;
-use crate::provider::machine::{Location, Seen, Store};
-use crate::provider::rehearsal::Rehearsal;
 use crate::reconciler::Executor;
-use crate::state::Wanted;
-use crate::state::blueprint::{counts_on_cores, finished_needed, is_away};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::record_store::{Lock, RecordStore};
-use crate::state::service::ServiceError;
 
 pub(super) const UNREACHABLE: &str = "a replica at a place cannot reach one on the loopback address";
 

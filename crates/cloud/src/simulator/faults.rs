@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use smr_crypto::{Digest, PublicKey};
+use smr_fixtures::{at_places, name};
 use smr_node::NodeStatus;
 use smr_node::operator::NodePhase;
 use smr_plan::{Blueprint, Clients};
+use smr_records::blueprint::counts_on_cores;
 use smr_replica::OldShares;
 use smr_replica::settings::CERTIFIED_REPLIES;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 use smr_wire_fuzz::Dice;
 
 use super::world::{PLACES, World, builds};
-use crate::planner::drain::tests::{at_places, name};
 use crate::planner::wish::Wish;
-use crate::state::blueprint::counts_on_cores;
 
 /// Makes a false report from a true one.
 pub(super) type Lie = fn(&mut NodeStatus);

@@ -4,6 +4,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
+use smr_machines::machine::{Location, Seen};
+use smr_machines::process::no_process;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::record::handover::Handover;
 use smr_replica::{Inherited, Order, Pairing};
 use smr_wire::{ReplicaId, Slot};
 
@@ -15,11 +20,6 @@ use crate::inventory::{Detail, Partner};
 use crate::planner::Goal;
 use crate::planner::step::PartnerAction;
 use crate::planner::wish::Wish;
-use crate::provider::machine::{Location, Seen};
-use crate::provider::process::no_process;
-use crate::state::error::DeployError;
-use crate::state::handover::Handover;
-use crate::state::record::Record;
 
 impl World {
     pub(super) fn with_number(&self, index: usize) -> impl Iterator<Item = &Machine> {

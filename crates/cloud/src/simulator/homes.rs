@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use smr_records::blueprint::needed;
+use smr_records::builds::Runs;
+use smr_records::deposit::Deposit;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_replica::Reconfiguration;
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::world::World;
 use crate::commands::adopt::{latest, taken_over};
 use crate::inventory::deposits::Deposits;
-use crate::state::blueprint::needed;
-use crate::state::builds::Runs;
-use crate::state::deposit::Deposit;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 
 /// The files of one machine, while the world shows those of another one.
 pub(super) struct Home {

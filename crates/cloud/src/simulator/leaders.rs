@@ -1,11 +1,11 @@
 //! An offer's change of leader. The next leader has only the ledger's last copy of the administrator's files.
 //! It adopts a later record if an agent shows one, and performs the open operation again.
 
+use smr_records::builds::Runs;
+use smr_records::record::Record;
 use smr_replica::Reconfiguration;
 
 use super::world::World;
-use crate::state::builds::Runs;
-use crate::state::record::Record;
 
 #[derive(Clone)]
 pub(super) struct Ledger {

@@ -3,24 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use smr_app::state::Chunk;
 use smr_crypto::IdentityKey;
 use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
 use smr_crypto::threshold::ServiceKey;
 use smr_node::statement::{ServiceStatement, SignedServiceStatement};
+use smr_records::blueprint::is_away;
+use smr_records::error::DeployError;
+use smr_records::placement;
+use smr_records::record::Record;
+use smr_records::record::recovery::{Key, OpenRecovery, OpenRescue, Predecessor};
 use smr_replica::initial_state::InitialState;
 use smr_replica::{Genesis, Voters};
+use smr_state::Chunk;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 
 use super::beginnings::Beginning;
 use super::executor::out_of_reach;
 use super::world::{Log, Machine, World};
-use crate::recovery::placement;
-use crate::recovery::rescue::Key;
-use crate::state::blueprint::is_away;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::recovery::{OpenRecovery, OpenRescue, Predecessor};
 
 const TRUE_KEY: ServiceKey = ServiceKey([1; 48]);
 

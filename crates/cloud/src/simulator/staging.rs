@@ -62,7 +62,7 @@ impl World {
     }
 
     /// No planner forgets a release that the log may still follow, or has followed.
-    pub(super) fn check_forgotten(&self, next: &crate::state::builds::Runs) {
+    pub(super) fn check_forgotten(&self, next: &smr_records::builds::Runs) {
         let Some(staged) = self.runs.staged.as_ref().filter(|_| next.staged != self.runs.staged) else {
             return;
         };

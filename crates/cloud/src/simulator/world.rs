@@ -7,10 +7,17 @@ use smr_consensus::profile::Profile;
 use smr_crypto::dkg::{DecryptionKey, EncryptionKey};
 use smr_crypto::threshold::ServiceKey;
 use smr_crypto::{Digest, PublicKey};
+use smr_fixtures::at_places;
+use smr_machines::Handle;
 use smr_node::operator::{self, NodePhase};
 use smr_node::{NodeStatus, Public};
 use smr_plan::place::Host;
 use smr_plan::{Application, Blueprint, Description, Facts, FaultModel};
+use smr_records::blueprint::{counts_on_cores, proofs};
+use smr_records::builds::{Builds, Program, Runs};
+use smr_records::deposit::Deposit;
+use smr_records::record::Record;
+use smr_records::record::recovery::Key;
 use smr_replica::programs::{Begins, Programs, Released};
 use smr_replica::settings::{AGREED, CERTIFIED_REPLIES, CONFIRM, of_kind};
 use smr_replica::web::{Policy, WebStatus};
@@ -28,13 +35,6 @@ use super::recovery::Recovery;
 use super::staging::{self, Staging};
 use crate::inventory::diagnosis::tests::up;
 use crate::inventory::links::tests::unlink;
-use crate::planner::drain::tests::at_places;
-use crate::provider::Handle;
-use crate::recovery::rescue::Key;
-use crate::state::blueprint::{counts_on_cores, proofs};
-use crate::state::builds::{Builds, Program, Runs};
-use crate::state::deposit::Deposit;
-use crate::state::record::Record;
 
 /// From this seed on, every second service has agents, and other machines adopt it.
 const FIRST_WITH_AGENTS: u64 = 300;
@@ -507,7 +507,7 @@ impl World {
             (log.programs.last().is_some_and(|last| last.builds.len() > 1), "the roll has not ended"),
             (record.handover.is_some(), "a surplus replica is left"),
             (
-                record.replicas.iter().any(crate::state::record::ReplicaRecord::is_interim),
+                record.replicas.iter().any(smr_records::record::ReplicaRecord::is_interim),
                 "an interim replica is left",
             ),
             (record.voters().as_ref() != Some(&log.voters), "the record has other members than the log"),

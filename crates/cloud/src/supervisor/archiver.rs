@@ -5,11 +5,12 @@ use std::io;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use smr_records::archive::Notes;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
+
 use super::Event;
 use super::backups::own_command;
-use crate::state::archive::Notes;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// The least time between two starts.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use smr_node::clock;
+use smr_records::backups::{Ledger, RETRY_MS};
+use smr_records::lock::Chore;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 
 use super::Event;
-use crate::state::backups::{Ledger, RETRY_MS};
-use crate::state::lock::Chore;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 pub(super) struct Backups {
     service: ServiceDir,

@@ -6,19 +6,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use smr_machines::ProviderError;
+use smr_machines::meter::Limited;
 use smr_node::clock;
 use smr_pack::governor::{Governor, Sample};
 use smr_plan::{Cores, Millicores};
+use smr_records::core_seconds::{CoreSeconds, WRITE_EVERY};
+use smr_records::record::Record;
+use smr_records::service::{Home, ServiceDir};
 use smr_wire::ReplicaId;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
-
-use crate::provider::ProviderError;
-use crate::provider::meter::Limited;
-use crate::state::core_seconds::{CoreSeconds, WRITE_EVERY};
-use crate::state::record::Record;
-use crate::state::service::{Home, ServiceDir};
 
 /// Pause after an engine has failed, or while a container does not run.
 const RETRY: Duration = Duration::from_secs(2);

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use smr_node::monitoring::{Endpoint, Exposition, Monitored, MonitoringAddress, process_metrics};
 use smr_node::{ExitReport, clock};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::vitals::RiskKind;
 use tokio::time::Instant;
 
@@ -16,9 +19,6 @@ use crate::inventory::links::Link;
 use crate::inventory::problem::Verdict;
 use crate::inventory::promises::Promise;
 use crate::inventory::targets::{follow_targets, supervisor};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 /// A supervisor that did not finish a round for this time hangs, or cannot read the files of the service. A
 /// change of program takes up to half a minute.
@@ -202,13 +202,14 @@ fn add_contact(page: &mut Exposition, diagnosis: &Diagnosis) {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_machines::process::this;
+    use smr_records::record::ReplicaRecord;
+
     use super::*;
     use crate::inventory::diagnosis::tests::{gone, up};
     use crate::inventory::links::tests::without;
     use crate::inventory::problem::Watch;
-    use crate::provider::process::this;
-    use crate::state::record::ReplicaRecord;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn the_page_shows_how_many_more_failures_are_survived() {

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use smr_node::clock;
 use smr_node::monitoring::Exposition;
+use smr_records::error::DeployError;
+use smr_records::observations::Observations;
+use smr_records::record::Record;
+use smr_records::service::{ServiceDir, ServiceError};
 
 use crate::inventory::archive::ArchiveStatus;
 use crate::inventory::backups::BackupStatus;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::measuring::Measuring;
 use crate::inventory::promises::{Evidence, Promise, Standing};
-use crate::state::error::DeployError;
-use crate::state::observations::Observations;
-use crate::state::record::Record;
-use crate::state::service::{ServiceDir, ServiceError};
 
 /// `status` lags by this time, and a supervisor that exits loses as much. An outage is stored at once.
 const STORE_EVERY: Duration = Duration::from_secs(10);
@@ -93,11 +93,12 @@ pub(super) fn add_promises(page: &mut Exposition, promises: &[Promise]) {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::service::Home;
+
     use super::*;
     use crate::inventory::diagnosis::tests::{gone, up};
     use crate::inventory::problem::Watch;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
 
     #[test]
     fn the_next_supervisor_exports_the_outage_that_an_earlier_one_saw() {

@@ -16,15 +16,14 @@ mod supervision;
 use std::path::PathBuf;
 
 use smr_crypto::PublicKey;
+use smr_machines::ProviderError;
 use smr_node::identity::{IdentityError, seed_file};
 use smr_os::files::{FileError, private_dir};
 use smr_plan::{ServiceName, ZoneName};
+use smr_records::error::DeployError;
+use smr_records::service::{Home, ServiceError};
 use smr_transport::tls::ChannelKey;
 use zeroize::Zeroizing;
-
-use crate::provider::ProviderError;
-use crate::state::error::DeployError;
-use crate::state::service::{Home, ServiceError};
 
 pub use file::{ZoneFile, grant};
 pub use supervision::ZoneSupervision;

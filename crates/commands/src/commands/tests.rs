@@ -1,4 +1,4 @@
-use smr_app::declared::MARK;
+use smr_exec::declared::MARK;
 
 use super::*;
 use crate::declaration::{Command, Parameter};

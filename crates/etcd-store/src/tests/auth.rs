@@ -52,7 +52,7 @@ fn a_token_lasts_while_it_is_refreshed_and_leaves_no_timer() {
     store.manage(Auth::Refresh([2; 32]));
     assert_eq!([1, 2].map(|it| store.try_token(it)), [Denial::IdleToken, Denial::InvalidToken].map(Some));
     store.jump(TURN_MS);
-    assert_eq!((store.try_token(1), store.host.due()), (Some(Denial::InvalidToken), None));
+    assert_eq!((store.try_token(1), store.host.observe().due()), (Some(Denial::InvalidToken), None));
 }
 
 #[test]

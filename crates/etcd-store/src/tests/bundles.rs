@@ -25,7 +25,7 @@ fn a_bundle_ends_at_a_command_of_another_kind_and_when_its_reply_is_full() {
         let command = bundle(kind, commands).encode();
         let reply = store.execute(command.clone());
         let asked = [HostCommand { caller: ClientId(PublicKey([7; 32])), command }];
-        assert!(kind == Bundle::Writes || store.host.read_at_rest(store.slot, &asked) == [reply.clone()]);
+        assert!(kind == Bundle::Writes || store.host.read().at_rest(store.slot, &asked) == [reply.clone()]);
         let result = borsh::from_slice::<Reply>(&reply).unwrap().result.unwrap();
         borsh::from_slice::<Vec<Vec<u8>>>(&result).unwrap().len()
     };

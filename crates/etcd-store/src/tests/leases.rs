@@ -29,7 +29,7 @@ fn live_leases_cost_no_commands_and_expire_together() {
         }
         store.pass(5000);
         assert_eq!(store.call(Command::Leases { from: 0 }), Ok(Page::<i64>::default()));
-        assert_eq!(store.host.due(), None);
+        assert_eq!(store.host.observe().due(), None);
         polls
     };
     assert_eq!(polls(5), polls(600));
@@ -39,7 +39,7 @@ fn live_leases_cost_no_commands_and_expire_together() {
 fn a_stored_lease_that_has_only_a_timer_lasts_from_its_renewal() {
     let mut store = Store::leased(0);
     for table in ["deadlines", "lease_deadlines"] {
-        store.host.containers().unwrap().clear_at_rest(table);
+        store.host.observe().containers().unwrap().clear_at_rest(table);
     }
     store.pass(6250);
     renew(&mut store, &[7]).unwrap();

@@ -37,7 +37,7 @@ fn members_are_listed_by_age_until_they_lapse_or_leave() {
     store.jump(20_000);
     assert_eq!(members(&mut store), [9]);
     ask::<()>(&mut store, Upkeep::Leave(9)).unwrap();
-    assert_eq!((members(&mut store), store.host.due()), (Vec::new(), None));
+    assert_eq!((members(&mut store), store.host.observe().due()), (Vec::new(), None));
 }
 
 #[test]

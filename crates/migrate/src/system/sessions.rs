@@ -2,9 +2,9 @@
 //! in how they record their use.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::Chunk;
 use smr_replica::Config;
 use smr_replica::sessions::Sessions;
+use smr_state::Chunk;
 use smr_wire::{ClientId, SessionId, Timestamp, encode};
 
 /// The fields of a session before its use: id, client, nonce and window.

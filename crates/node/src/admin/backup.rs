@@ -18,10 +18,10 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::state::{Chunk, Section};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::Snapshot;
 use smr_replica::message::Offer;
+use smr_state::{Chunk, Section};
 use smr_wire::Slot;
 use tokio::sync::oneshot;
 

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use super::socket::Ended;
+use super::ended::Ended;
 use crate::net::fair_share::{Holder, gives_way};
 use crate::net::limits::FrameLimits;
 

@@ -16,8 +16,8 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::ended::Ended;
 use super::message::ClientMessage;
-use super::socket::Ended;
 use crate::net::limits::Limits;
 use crate::net::outbox::{Outbox, OutboxLimits, Put};
 

@@ -6,10 +6,10 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use smr_app::state::Chunk;
 use smr_os::files::{self, FileError};
 use smr_replica::Genesis;
 use smr_replica::initial_state::InitialState;
+use smr_state::Chunk;
 
 /// In the directory of a replica.
 pub const INITIAL_FILE: &str = "initial.state";

@@ -8,8 +8,8 @@ use std::sync::{PoisonError, RwLock};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use smr_app::Strategy;
 use smr_crypto::PublicKey;
+use smr_exec::Strategy;
 use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::Settings;
 use smr_wire::ClientId;

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use smr_app::CommandOutcome;
-use smr_app::declared::fault_in;
-use smr_app::host::{Failed, Measured, Meter};
+use smr_exec::CommandOutcome;
+use smr_exec::declared::fault_in;
+use smr_exec::host::{Failed, Measured, Meter};
 use smr_wire::Slot;
 
 use super::failures::FailureLog;
@@ -165,7 +165,7 @@ impl Meter for CommandMeter {
 
 #[cfg(test)]
 mod tests {
-    use smr_app::CommandFault;
+    use smr_exec::CommandFault;
 
     use super::*;
 

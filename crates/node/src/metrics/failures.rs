@@ -6,7 +6,7 @@
 //!   WARN application: |   File "app.py", line 4, in deposit
 //! ```
 
-use smr_app::host::Failed;
+use smr_exec::host::Failed;
 use smr_wire::Slot;
 use tracing::warn;
 

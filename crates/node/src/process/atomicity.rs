@@ -2,7 +2,7 @@
 //! creates the application, and prints a [`Declared`] in JSON below its name.
 
 use serde::{Deserialize, Serialize};
-use smr_app::Application;
+use smr_exec::Application;
 use smr_replica::FORMAT;
 
 /// The argument after the verb `name`.
@@ -13,7 +13,7 @@ pub struct Declared {
     /// The [`FORMAT`] with which the program was built.
     pub format: u16,
     pub is_atomic: bool,
-    /// No host can run an atomic application that has one; see [`smr_app::host::ATOMIC_NEEDS_STATE`].
+    /// No host can run an atomic application that has one; see [`smr_exec::host::ATOMIC_NEEDS_STATE`].
     pub has_own_snapshot: bool,
 }
 

@@ -4,10 +4,10 @@
 //! ```no_run
 //! # struct MyApp;
 //! # impl MyApp { fn default() -> MyApp { MyApp } }
-//! # impl smr_app::Application for MyApp {
-//! #     async fn execute(&self, _: &smr_app::Context, _: &[u8]) -> Vec<u8> { Vec::new() }
+//! # impl smr_exec::Application for MyApp {
+//! #     async fn execute(&self, _: &smr_exec::Context, _: &[u8]) -> Vec<u8> { Vec::new() }
 //! #     fn snapshot(&self) -> Vec<u8> { Vec::new() }
-//! #     fn restore(&self, _: &[u8]) -> Result<(), smr_app::RestoreError> { Ok(()) }
+//! #     fn restore(&self, _: &[u8]) -> Result<(), smr_state::RestoreError> { Ok(()) }
 //! # }
 //! fn main() -> std::process::ExitCode {
 //!     smr_node::main("my-app", || MyApp::default())
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use smr_app::Application;
+use smr_exec::Application;
 use smr_text::untrusted::one_line;
 use smr_transport::address::BadAddress;
 use tracing::{info, warn};

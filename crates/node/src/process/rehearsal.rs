@@ -1,5 +1,5 @@
 //! Tries a program on a copy of a service's state, before the service changes to it; see
-//! [`smr_app::host::release`]. `up` calls the programs with the directory of a replica, which may run:
+//! [`smr_exec::host::release`]. `up` calls the programs with the directory of a replica, which may run:
 //!
 //! ```text
 //!   next rehearse DIR                      tries the newest state on disk, or exits with MUST_REVERSE; then
@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Conversions run in two processes, one after the other, and their results are compared. The first one
-//! tries them [online](smr_app::host::swap), if the application has a process of its own. A reversal also
+//! tries them [online](smr_exec::host::swap), if the application has a process of its own. A reversal also
 //! reports the values that do not survive a round trip.
 
 mod findings;
@@ -31,9 +31,9 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
-use smr_app::host::release::{self, Driven, Rehearsal, Report};
-use smr_app::host::{HostState, swap, with_time};
-use smr_app::state::{Chunk, MigrationReport};
+use smr_exec::host::release::{self, Driven, Rehearsal, Report};
+use smr_exec::host::{HostState, swap, with_time};
+use smr_state::{Chunk, MigrationReport};
 use smr_text::untrusted::one_line;
 
 use crate::clock::clock;
@@ -253,7 +253,11 @@ fn perform(
     };
     let began = Instant::now();
     let reversed = tried.migrate(task).map_err(|why| {
-        PANIC.get().filter(|_| tried.host().migration_progress().failure.is_none()).cloned().unwrap_or(why)
+        PANIC
+            .get()
+            .filter(|_| tried.host().observe().migration_progress().failure.is_none())
+            .cloned()
+            .unwrap_or(why)
     })?;
     let (took_ms, mut report) =
         (u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX), Report::default());
@@ -262,7 +266,7 @@ fn perform(
         sleep(PAUSE);
         other = Some(migrate_elsewhere(task.clone(), Tried::start(applications, task)?.again(next()), runs)?);
     }
-    report.pause_ms = tried.host().swappable().map(|_| if other.is_some() { took_ms.max(1) } else { 0 });
+    report.pause_ms = Some(if other.is_some() { took_ms.max(1) } else { 0 });
     report.migrations = release::migrations(tried.host());
     other.map_or(Ok(()), |other| compare(&rehearsal, &other, &report.migrations))?;
     if let Some(reversed) = reversed {
@@ -273,7 +277,9 @@ fn perform(
         print_report(&report);
         return Ok(report);
     }
-    if let (Some(state), Ok((_, chunks))) = (tried.host().containers(), HostState::read(&task.chunks)) {
+    if let (Some(state), Ok((_, chunks))) =
+        (tried.host().observe().containers(), HostState::read(&task.chunks))
+    {
         Findings::of(state, chunks, stored).print();
     }
     print_report(&report);
@@ -288,7 +294,7 @@ fn perform(
 
 /// The chunks of the application, as its containers are now.
 fn chunks_in(tried: &Tried) -> Result<Vec<Chunk>, String> {
-    tried.host().containers().map_or(Ok(Vec::new()), findings::chunks_of)
+    tried.host().observe().containers().map_or(Ok(Vec::new()), findings::chunks_of)
 }
 
 /// Runs the migrations in a process that ends afterwards, so that its memory is free for the next one.

@@ -12,6 +12,7 @@
 //! The log of an archive can have any length, so `program replay DIR stream` gets it in a [`conversation`].
 
 pub mod conversation;
+mod feed;
 mod run;
 mod stream;
 
@@ -22,12 +23,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use smr_app::HostConfig;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::evidence::{batch, decision};
 use smr_consensus::record::Results;
 use smr_consensus::{Batch, Entry, EntryBody, LocalReplica, ProtocolName, Record, SystemEntry, Written};
 use smr_crypto::Verifier;
+use smr_exec::HostConfig;
 use smr_migrate::first_release;
 use smr_migrate::tail::Rules;
 use smr_os::files::{self, Secrecy};

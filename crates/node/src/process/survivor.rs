@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::{Genesis, Snapshot};
+use smr_state::Chunk;
 use smr_store::{FoundCheckpoint, salvage};
 use smr_wire::{ReplicaId, Slot};
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use smr_app::host::BadHostConfig;
-use smr_app::{AnyHost, Application, EventSink, Host, HostConfig, builtin};
+use smr_exec::host::BadHostConfig;
+use smr_exec::{AnyHost, Application, EventSink, Host, HostConfig};
 
 use super::threads::Threads;
 
@@ -30,12 +30,16 @@ impl Applications {
     /// The built-in applications.
     #[must_use]
     pub fn builtin() -> Applications {
-        let entry = |builtin: &builtin::Builtin| {
+        let entry = |builtin: &smr_builtins::Builtin| {
             let builtin = *builtin;
             let start: Start = Arc::new(move |config, sink| builtin.start(config, sink));
             (builtin.name.to_owned(), start, Origin::Builtin)
         };
-        Applications { known: builtin::registry().iter().map(entry).collect(), threads: None, load: None }
+        Applications {
+            known: smr_builtins::registry().iter().map(entry).collect(),
+            threads: None,
+            load: None,
+        }
     }
 
     /// An application of the program's own. `make` returns it in the state in which a service begins.

@@ -22,9 +22,10 @@ use tokio::time::{Instant, timeout};
 use tracing::debug;
 
 use crate::clients::connections::{Opened, TurnedAway};
+use crate::clients::ended::Ended;
 use crate::clients::outgoing::Sending;
 use crate::clients::signatures::Due;
-use crate::clients::socket::{Ended, SocketId};
+use crate::clients::socket::SocketId;
 use crate::net::channel::Hears;
 use crate::net::fair_share::network;
 use crate::net::outbox::Put;

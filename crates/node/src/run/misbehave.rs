@@ -5,9 +5,9 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use smr_app::CommandOutcome;
 use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::{Batch, Message as Ordering, pbft};
+use smr_exec::CommandOutcome;
 use smr_replica::{Effect, Event, Message};
 use smr_wire::Outcome;
 

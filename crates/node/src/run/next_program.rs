@@ -3,9 +3,9 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use smr_app::host::swap::Transition;
-use smr_app::{AnyHost, EventSink, HostConfig};
 use smr_crypto::Digest;
+use smr_exec::host::swap::Transition;
+use smr_exec::{AnyHost, EventSink, HostConfig};
 use smr_replica::swap::Standby;
 use smr_uds::Workers;
 
@@ -51,6 +51,9 @@ impl NextProgram {
 
     /// Whether its hosts have their processes. Those of the current build start only with a host.
     pub(crate) fn has_started(&self) -> bool {
-        self.reverser.iter().chain([&self.host]).all(|host| host.process().is_none_or(|it| it.id.is_some()))
+        self.reverser
+            .iter()
+            .chain([&self.host])
+            .all(|host| host.process().is_none_or(|it| it.report().id.is_some()))
     }
 }

@@ -23,12 +23,12 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 
-use smr_app::state::Chunk;
 use smr_crypto::PublicKey;
 use smr_replica::programs::Running;
 use smr_replica::{
     CannotResume, Event, Found, Gate, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica,
 };
+use smr_state::Chunk;
 use smr_wire::ReplicaId;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -259,7 +259,7 @@ pub enum StartError {
     UnknownApplication { wanted: String, known: String },
     /// The host rejects the settings of the application.
     #[error(transparent)]
-    Host(#[from] smr_app::host::BadHostConfig),
+    Host(#[from] smr_exec::host::BadHostConfig),
     #[error(
         "the operating system starts no more threads: {0}. Raise the limit of processes, see `ulimit -u`"
     )]

@@ -155,8 +155,8 @@ mod tests {
     use super::*;
     use crate::net::inbox::Inbox;
     use crate::net::limits::Limits;
-    use smr_app::state::{Chunk, Section};
     use smr_consensus::checkpoint::Checkpoint;
+    use smr_state::{Chunk, Section};
     use smr_store::StoreConfig;
     use std::time::Duration;
     use tokio::time::timeout;

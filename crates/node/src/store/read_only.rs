@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::Snapshot;
 use smr_replica::snapshot::NoState;
+use smr_state::Chunk;
 use smr_store::{StoreError, checkpoints};
 
 use super::STORE_DIR;

@@ -9,13 +9,13 @@
 
 use std::path::{Path, PathBuf};
 
-use smr_app::state::Chunk;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, PublicKey};
 use smr_os::files::{FileError, Secrecy, read, write_atomically};
 use smr_replica::snapshot::NoState;
 use smr_replica::{Found, Genesis, Snapshot};
+use smr_state::Chunk;
 use smr_store::{Damage, Disk as _, FoundCheckpoint, OpenError, Store, StoreConfig, StoreError};
 use smr_wire::ReplicaId;
 use tracing::{info, warn};
@@ -297,10 +297,10 @@ mod tests {
     use super::*;
     use crate::fuzzers::genesis;
     use crate::store::{discard, stored_bytes};
-    use smr_app::state::Section;
     use smr_consensus::ProtocolName;
     use smr_consensus::checkpoint::Checkpoint;
     use smr_replica::FirstConfiguration;
+    use smr_state::Section;
     use smr_wire::Slot;
 
     fn incarnation(seed: u8) -> PublicKey {

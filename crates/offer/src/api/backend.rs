@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_cloud::{Home, Places, Record, ServiceDir};
 use smr_crypto::IdentityKey;
+use smr_machines::Places;
 use smr_offer_state::commands::{Acting, Authenticate, AuthenticateLimited, LEASE_MS, Note, NoteOrder};
 use smr_offer_state::{Reason, Role, Service, Sha256, Token};
+use smr_records::record::Record;
+use smr_records::service::{Home, ServiceDir};
 use tempfile::TempDir;
 
 use super::call::Call;
@@ -108,7 +110,7 @@ impl Opened {
         let (dir, server) = (home.service(&internal_name(&service)), server.clone());
         let record = match copy {
             Some(_) => files.write(&dir).map(|()| Some(files.record)).map_err(internal)?,
-            None => smr_cloud::RecordStore::record(&dir).map_err(internal)?,
+            None => smr_records::record_store::RecordStore::record(&dir).map_err(internal)?,
         };
         let shown = Box::new(move |text: &str| server.for_customer(&service, text));
         Ok(record.map(|record| Opened {

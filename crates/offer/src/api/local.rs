@@ -6,13 +6,17 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use smr_cloud::timers::{self, TimerReport, TimerRequest};
-use smr_cloud::{Home, Places, Record, RecordStore, health, releases};
+use smr_cloud::{health, releases};
 use smr_crypto::IdentityKey;
+use smr_machines::Places;
 use smr_offer_state::Role::{Deploy, Own, View};
 use smr_offer_state::commands::Summary;
 use smr_offer_state::{Meter, Name, Reason, Sha256, State, Status, Token};
 use smr_plan::ServiceName;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::Home;
+use smr_recovery::timers::{self, TimerReport, TimerRequest};
 
 use super::backend::{Backend, Opened};
 use super::input::Query;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use smr_admin::logs::Filter;
 use smr_cloud::health;
-use smr_cloud::inspect::{self, Direction, Listing, Selection, Shown, Subject, inspect};
 use smr_cloud::logs::Line;
 use smr_cloud::problem::Watch;
 use smr_offer_state::{Reason, Status};
+use smr_recovery::inspect::{self, Direction, Listing, Selection, Shown, Subject, inspect};
 use smr_wire::ReplicaId;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;

@@ -9,8 +9,8 @@ use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 use smr_admin::operations::list;
 use smr_admin::{Answer, AnyRequest, Customer, List, Mode, Request, Service, Unfollowed};
-use smr_cloud::DeployOptions;
 use smr_offer_state::{Reason, Refusal};
+use smr_records::options::DeployOptions;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 

@@ -1,6 +1,5 @@
 //! Plans a submission, and opens the operation that applies it.
 
-use smr_cloud::Record;
 use smr_cloud::apply::change_plan;
 use smr_cloud::releases::checked_note;
 use smr_crypto::{Digest, PublicKey};
@@ -8,6 +7,7 @@ use smr_offer_state::commands::{CheckQuota, Find, ListAccounts, ListPlaces};
 use smr_offer_state::{Name, Reason, Refusal, ReleaseChoices, Role, Service, Spec, Work};
 use smr_plan::description::{name_in, with_name};
 use smr_plan::{Application, Blueprint, ProgramCost};
+use smr_records::record::Record;
 
 use super::call::Call;
 use super::input::{malformed, unfit, within};

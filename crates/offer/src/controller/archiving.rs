@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use smr_cloud::archiver::Archiver;
-use smr_cloud::{ArchiveStatus, Duty, Places};
+use smr_cloud::{ArchiveStatus, Duty};
+use smr_machines::Places;
 use smr_offer_state::Span;
 use smr_offer_state::commands::NoteArchive;
 use smr_plan::ArchivePolicy;
+use smr_recovery::archiver::Archiver;
 use smr_text::units::HOUR_MS;
 use tokio::time::sleep;
 

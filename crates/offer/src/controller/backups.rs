@@ -6,10 +6,10 @@ use std::path::Path;
 use smr_admin::operations::backup::Backup;
 use smr_admin::operations::down::Down;
 use smr_admin::{Operation, Service as Target};
-use smr_cloud::backup::Protection;
-use smr_cloud::{DeployOptions, ProgramSource};
 use smr_offer_state::commands::{FindBackup, KeepBackup};
 use smr_offer_state::{Open, Outcome, Service};
+use smr_records::options::{DeployOptions, ProgramSource};
+use smr_recovery::backup::Protection;
 
 use super::Controller;
 use super::operations::start;

@@ -8,12 +8,12 @@ use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::operations::restore::Restore;
 use smr_admin::{Operation, Service as Target};
-use smr_cloud::DeployOptions;
-use smr_cloud::restore::{Backup, Purpose, with_program};
 use smr_offer_state::commands::ListBackups;
 use smr_offer_state::{Name, Open, Outcome, Service, Sha256};
 use smr_pack::upload;
 use smr_plan::{Application, Blueprint};
+use smr_records::options::DeployOptions;
+use smr_recovery::restore::{Backup, Purpose, with_program};
 use tokio::task::spawn_blocking;
 
 use super::Controller;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use smr_cloud::{Diagnosis, Record, leftovers};
+use smr_cloud::{Diagnosis, leftovers};
 use smr_offer_state::commands::{AddLeftover, AddTraces};
+use smr_records::record::Record;
 
 use super::Controller;
 use crate::server::Failure;

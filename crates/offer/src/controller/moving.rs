@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::{Operation, Service as Target};
-use smr_cloud::{DeployOptions, Losses, ProgramSource};
 use smr_offer_state::commands::{ListAccounts, ListPlaces, Submit};
 use smr_offer_state::{Outcome, Work};
 use smr_plan::Blueprint;
+use smr_records::options::{DeployOptions, Losses, ProgramSource};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 

@@ -5,10 +5,12 @@ use smr_admin::operations::apply::{Apply, Rehearse};
 use smr_admin::operations::down::Down;
 use smr_admin::operations::rescue;
 use smr_admin::{Answer, Customer, Error, Operation, Service as Target, request_of};
-use smr_cloud::{Consent, DeployError, DeployOptions, Losses, ProgramSource, Wish};
+use smr_cloud::Wish;
 use smr_offer_state::commands::ListAccounts;
 use smr_offer_state::{Open, Outcome, ReleaseChoices, Rescue, Service, Work};
 use smr_plan::{Blueprint, Durability};
+use smr_records::error::DeployError;
+use smr_records::options::{Consent, DeployOptions, Losses, ProgramSource};
 use tracing::warn;
 
 use super::Controller;

@@ -1,10 +1,11 @@
 //! Keeps the site of a service, its webhooks and its outbound rules in line with its record.
 
-use smr_cloud::{Record, RecordStore};
 use smr_crypto::Digest;
 use smr_offer_state::Caller;
 use smr_offer_state::commands::{ListTokens, Publish};
 use smr_plan::Blueprint;
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
 use smr_wire::Descriptor;
 
 use super::Controller;

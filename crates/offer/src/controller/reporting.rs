@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use smr_cloud::problem::Watch;
-use smr_cloud::{Diagnosis, Record, health};
+use smr_cloud::{Diagnosis, health};
 use smr_offer_state::Status;
 use smr_offer_state::commands::Report;
+use smr_records::record::Record;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use smr_cloud::provider::housekeeping::Probe;
+use smr_machines::Probe;
 use smr_offer_state::commands::PlaceUse;
 use smr_offer_state::{Condition, Health};
 

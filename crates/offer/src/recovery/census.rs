@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
-use smr_cloud::ServiceDir;
-use smr_cloud::provider::housekeeping::services_at;
+use smr_machines::housekeeping::services_at;
 use smr_offer_state::commands::PlaceUse;
 use smr_plan::ServiceName;
+use smr_records::service::ServiceDir;
 use tracing::warn;
 
 use crate::files::Files;

@@ -3,14 +3,15 @@
 //!
 //! The key file gets the ledger last. Until then, a repeated restore continues the interrupted one.
 
-use std::future::pending;
-
-use smr_cloud::restore::{Backup, find_original};
-use smr_cloud::{DeployError, DeployOptions, Home, Places, Progress, RecordStore, deploy};
+use smr_admin::operations::start::Start;
+use smr_machines::Places;
 use smr_offer_state::commands::PlaceUse;
 use smr_os::files::private_dir;
 use smr_plan::Place;
-use tracing::info;
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::Home;
+use smr_recovery::restore::{Backup, find_original};
 
 use super::census::Census;
 use super::source::Source;
@@ -73,13 +74,9 @@ pub(crate) async fn restore(
         initial: Some(backup.initial_state()),
         ..DeployOptions::new(smr_node::program::this(), dir.path())
     };
-    let on_progress = |progress: Progress| info!("the ledger: {}", progress.words());
-    match Box::pin(deploy(home, &blueprint, &options, &Places::new(home.clone()), on_progress, pending()))
-        .await
-    {
-        Ok(_) | Err(DeployError::Running { .. }) => {}
-        Err(error) => return Err(error.into()),
-    }
+    Start(&blueprint)
+        .unless_running(&founding::ledger(home, &dir, &Places::new(home.clone()), &options))
+        .await?;
     let descriptor = dir.record().map_err(Failure::of)?.and_then(|record| record.descriptor);
     KeyFile::new(key, descriptor).write(home.path()).map_err(Failure::of)?;
     Ok(warnings)

@@ -8,13 +8,14 @@ use std::fs;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use smr_cloud::adopt::adopt;
-use smr_cloud::{Places, Record};
+use smr_machines::Places;
 use smr_offer_state::commands::{
     Drain, Fenced, ListArchives, ListPlaces, Load, NoteOrder, PlaceUse, Resume, Resumed, SetPlaces, Store,
     Submit,
 };
 use smr_offer_state::{Name, Reason, Service, Work};
 use smr_plan::Place;
+use smr_records::record::Record;
 
 use super::census::Census;
 use crate::files::{Files, id_in};

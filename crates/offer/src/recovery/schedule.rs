@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use smr_cloud::backup::{Protection, backup};
-use smr_cloud::{Places, RecordStore};
+use smr_machines::Places;
 use smr_offer_state::Refusal;
 use smr_offer_state::commands::{GetMark, ListPlaces, Mark, NoteBackup};
+use smr_records::record_store::RecordStore;
+use smr_recovery::backup::{Protection, backup};
 use tokio::runtime;
 use tokio::time::sleep;
 use tracing::{info, warn};

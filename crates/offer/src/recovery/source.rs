@@ -4,9 +4,10 @@ use std::io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
 use std::path::Path;
 
 use smr_archive::Until;
-use smr_cloud::point_in_time::{Unrecovered, recover};
-use smr_cloud::restore::{Backup, BadBackup};
-use smr_cloud::{DeployOptions, Home};
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
+use smr_recovery::point_in_time::{Unrecovered, recover};
+use smr_recovery::restore::{Backup, BadBackup};
 use smr_text::time::utc;
 use smr_wire::Timestamp;
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use smr_text::problem::Problems;
 use smr_text::units::DAY_MS;
 
-use super::backups::{DURATION, path};
+use super::backup_values::{DURATION, path};
 use super::reader::{Found, Reader, Section};
 
 /// The keys that have a meaning only beside `to`.

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity, SECOND_MS};
-use smr_text::words::quoted;
+use smr_text::units::{HOUR_MS, Kind};
 
 use super::archive::{ArchivePolicy, OWN_KEYS, archive};
+use super::backup_values::{DURATION, path};
 use super::command::words;
 use super::reader::{Found, Reader, Section};
 use super::{Durability, TrustedHardware};
@@ -20,9 +20,6 @@ const KEEP: u16 = 24;
 
 /// Time limit of a backup, with its command, if the description states none.
 const TIMEOUT_MS: u64 = HOUR_MS;
-
-pub(super) const DURATION: Quantity =
-    Quantity { kind: Kind::Duration, bare: None, range: SECOND_MS..=366 * DAY_MS, example: "1 h" };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -193,23 +190,10 @@ fn passphrase_file(
     None
 }
 
-pub(super) fn path(reader: &mut Reader<'_>, key: &'static str) -> Option<PathBuf> {
-    let Found { value, span } = reader.text(Section::Backups, key)?;
-    let help = if value.is_empty() || value.contains(char::is_control) {
-        "name a path; a relative one begins at the description"
-    } else if value.starts_with(['~', '$']) {
-        "no shell expands this path, so write it out"
-    } else if value.contains("://") {
-        "this takes a path of this machine; a `command` can upload the backups, and `to` takes a bucket"
-    } else {
-        return Some(value.into());
-    };
-    reader.problem(span, format!("`{key}` cannot be {}", quoted(value)), help);
-    None
-}
-
 #[cfg(test)]
 mod tests {
+    use smr_text::units::DAY_MS;
+
     use super::*;
     use crate::Description;
 

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Serialize;
 use smr_predict::distance::{IN_REGION_MS, IN_ZONE_MS, UNKNOWN_MS};
 use smr_predict::latency::Answering;
 use smr_text::words::enumeration;
 
+use super::amounts::{cost_in_words, memory, milliseconds};
 use super::confirmation::answering;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
-use super::prediction::Assumption;
 use super::program::{Basis, Language};
 use super::sites::Distance;
-use super::text::{cost_in_words, memory, milliseconds};
 use crate::place::Cores;
 
 /// Names of measured facts, and the assumptions. Each replica needs `cores`.
@@ -148,4 +148,11 @@ fn distances(model: &Model<'_>, used: &BTreeSet<usize>) -> BTreeMap<Distance, f6
         }
     }
     longest
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Assumption {
+    /// In a few words.
+    pub what: &'static str,
+    pub text: String,
 }

@@ -8,6 +8,7 @@ use smr_predict::layout::{Odds, YEAR_MS};
 use smr_predict::placement::numbered;
 use smr_text::units::MINUTE_MS;
 
+use super::assumptions::Assumption;
 use super::forecast::{CONTRACT_ODDS, Forecast, Model, Shape, USUAL_ODDS};
 use super::program::{Basis, Capacity};
 use super::rent::{self, Rent};
@@ -81,13 +82,6 @@ pub enum Cause {
     Failovers,
     /// Releases and rejuvenation.
     Changes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Assumption {
-    /// In a few words.
-    pub what: &'static str,
-    pub text: String,
 }
 
 /// The best candidate with another protocol or number of faults.

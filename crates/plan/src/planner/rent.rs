@@ -6,10 +6,10 @@ use serde::Serialize;
 use smr_predict::layout::Level;
 use smr_text::words::{counted, enumeration};
 
+use super::amounts::memory;
 use super::forecast::{CORES_ASSUMED, Forecast, Model};
 use super::search::Search;
 use super::sites::{NEIGHBOUR_MS, Sites};
-use super::text::memory;
 use crate::place::{Host, Place, PlaceKind, PlaceName, ZoneName};
 
 /// New zones in each region of the clients, and new regions. Seven carry `pbft` with f = 2.

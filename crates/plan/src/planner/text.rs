@@ -2,13 +2,12 @@
 
 use smr_predict::Estimate;
 use smr_text::numbers::whole;
-use smr_text::units::MIB;
 use smr_text::words::{WIDTH, counted, enumeration, percent, wrap};
 
+use super::amounts::{cost_in_words, memory, milliseconds, rounded};
 use super::forecast::round_ppb;
 use super::prediction::{Cause, Outage, Prediction, RunnerUp};
 use crate::blueprint::{Blueprint, first_part, hang};
-use crate::cost::{ProgramCost, Source};
 use crate::wishes::{BILLION, Hazard};
 
 /// Columns of the labels, with their margins.
@@ -168,14 +167,6 @@ impl Prediction {
     }
 }
 
-pub(super) fn cost_in_words(cost: &ProgramCost) -> String {
-    let commands = match cost.source {
-        Source::Fuzzing => "fuzzed",
-        Source::Commands => "your",
-    };
-    format!("{commands} commands cost {} under load", milliseconds(cost.demand(None).processor_ms()))
-}
-
 fn table(rows: &[Row]) -> String {
     let mut lines = Vec::new();
     for (label, text) in rows {
@@ -206,24 +197,10 @@ fn share(availability: f64) -> String {
     percent(round_ppb(u32::try_from(whole(availability * f64::from(BILLION))).unwrap_or(BILLION)))
 }
 
-pub(super) fn milliseconds(ms: f64) -> String {
-    if ms < 995.0 { format!("{} ms", rounded(ms)) } else { format!("{} s", rounded(ms / 1000.0)) }
-}
-
 fn minutes(minutes: f64) -> String {
     match minutes {
         ..1.0 => format!("{:.0} s", 60.0 * minutes.max(0.0)),
         ..600.0 => format!("{} min", rounded(minutes)),
         _ => format!("{} h", rounded(minutes / 60.0)),
     }
-}
-
-/// Rounded up.
-pub(super) fn memory(bytes: u64) -> String {
-    if bytes <= 512 * MIB { "512 MiB".to_owned() } else { format!("{} GiB", bytes.div_ceil(1 << 30)) }
-}
-
-/// With two significant digits, since no prediction has more.
-fn rounded(value: f64) -> f64 {
-    format!("{value:.1e}").parse().expect("a number")
 }

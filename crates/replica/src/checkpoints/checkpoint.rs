@@ -334,8 +334,8 @@ impl Checkpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use smr_app::state::{Chunk, Section};
     use smr_crypto::{IdentityKey, Verifier};
+    use smr_state::{Chunk, Section};
     use smr_wire::client::FaultModel;
     use smr_wire::{ConfigurationNumber, ServiceId};
 

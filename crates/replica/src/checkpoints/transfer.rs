@@ -13,9 +13,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::{Digest, merkle};
+use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_wire::{ReplicaId, Slot};
 
 use crate::interface::message::{ASKED_MAX, Offer, PeerMessage};

@@ -78,7 +78,7 @@ mod tests {
         for (place, (name, _)) in (1..).zip(SETTINGS) {
             set(&mut config, name, place);
         }
-        config.checkpoints = smr_app::Strategy::Quiescent;
+        config.checkpoints = smr_exec::Strategy::Quiescent;
         let mut bytes = Vec::new();
         write(&config, &mut bytes).expect("memory");
         assert_eq!(read(&mut &bytes[..]).expect("it was just written"), config);

@@ -3,10 +3,6 @@
 
 use std::sync::Arc;
 
-use smr_app::host::snapshot_reads::{ReadOutcome, ReadPoint};
-use smr_app::host::tentative::SlotEnd;
-use smr_app::state::{Chunk, Taken};
-use smr_app::{AnyHost, CommandOutcome, HostCommand, LateOutcome, SlotWork, Strategy};
 use smr_consensus::absences::Absence;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::{EngineObservation, EngineTimer};
@@ -14,6 +10,10 @@ use smr_consensus::trusted_core::{Attempt, AttestedDealing, Operation, Refusal};
 use smr_consensus::{Entry, EntryBody, Group, Written};
 use smr_crypto::threshold::{GroupKey, KeyShare, ServiceSignature, SignatureShare};
 use smr_crypto::{Digest, PublicKey, Signature, dkg};
+use smr_exec::host::snapshot_reads::{ReadOutcome, ReadPoint};
+use smr_exec::host::tentative::SlotEnd;
+use smr_exec::{AnyHost, CommandOutcome, HostCommand, LateOutcome, SlotWork, Strategy};
+use smr_state::{Chunk, Taken};
 use smr_wire::client::{CommandId, Contact};
 use smr_wire::cosigned::CosignedReply;
 use smr_wire::frames::Accepts;
@@ -133,11 +133,11 @@ pub enum Event {
         outcomes: Vec<Option<CommandOutcome>>,
         /// Outcomes of earlier commands that were woken in this slot.
         late: Vec<LateOutcome>,
-        /// Hashes of what the commands did; see [`smr_app::HostEvent::Executed`].
+        /// Hashes of what the commands did; see [`smr_exec::SlotResult::results`].
         results: Vec<u64>,
         /// The first word of each of these commands, in a replay.
         words: Vec<String>,
-        /// Of a tentative slot; see [`Event::with_end`].
+        /// Of a tentative slot.
         end: Option<SlotEnd>,
     },
     /// The host does not finish a tentative slot: a command has exceeded its time, or kills its process.
@@ -145,7 +145,7 @@ pub enum Event {
         slot: Slot,
         observed: Observed,
     },
-    /// Result of [`Effect::Measure`]; see [`smr_app::AnyHost::growth`].
+    /// Result of [`Effect::Measure`]; see [`smr_exec::host::Observation::growth`].
     Growth(Option<i64>),
     /// The application stands still for a while: rounds of its scheduler wait for further commands.
     Starving,
@@ -217,15 +217,6 @@ pub enum Event {
 }
 
 impl Event {
-    /// Adds to the report of a slot what `host` has kept of it.
-    #[must_use]
-    pub fn with_end(mut self, host: &dyn AnyHost) -> Event {
-        if let Event::Executed { slot, end, .. } = &mut self {
-            *end = host.take_end(*slot);
-        }
-        self
-    }
-
     /// The event for a request that [`Entry::check`] accepted. `host` is that of the application.
     pub fn of_request(connection: ConnectionId, entry: Entry, accepts: Accepts, host: &dyn AnyHost) -> Event {
         match ReadSource::of(&entry, host) {
@@ -254,12 +245,13 @@ impl ReadSource {
             }
             EntryBody::System(_) => false,
         };
-        let only_reads = |command: &[u8]| host.readable().is_some_and(|host| host.only_reads(command));
+        let reads = host.read();
+        let only_reads = |command: &[u8]| reads.fits_snapshot(command);
         let fits_snapshot = |command: &[u8]| match Sealed::of(command) {
             Some(sealed) => sealed.envelope.plain_read().is_some_and(only_reads),
             None => only_reads(command),
         };
-        if all(&|command| Sealed::of(command).is_none() && host.reads_at_rest(command)) {
+        if all(&|command| Sealed::of(command).is_none() && reads.fits_at_rest(command)) {
             Some(ReadSource::AtRest)
         } else {
             all(&fits_snapshot).then_some(ReadSource::Snapshot)
@@ -316,14 +308,14 @@ pub enum Effect {
         chunks: Vec<Chunk>,
         host: WhichHost,
     },
-    /// Answer `commands` from the host's state after `slot` ([`AnyHost::read_at_rest`]).
+    /// Answer `commands` from the host's state after `slot` ([`smr_exec::host::Reads::at_rest`]).
     Read {
         slot: Slot,
         /// The requests that the commands come from.
         requests: Vec<(Asker, Entry)>,
         commands: Vec<HostCommand>,
     },
-    /// Run commands on a snapshot, beside all other work ([`smr_app::host::snapshot_reads`]).
+    /// Run commands on a snapshot, beside all other work ([`smr_exec::host::snapshot_reads`]).
     ReadSnapshot {
         point: ReadPoint,
         commands: Vec<(Key, HostCommand)>,

@@ -3,14 +3,14 @@
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::tentative::RootHash;
-use smr_app::state::Chunk;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::trusted_core::PresentShare;
 use smr_consensus::verified::{Rules, Verified, Verify};
 use smr_consensus::{Group, Refused};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, PublicKey, Signature, merkle};
+use smr_exec::host::tentative::RootHash;
+use smr_state::Chunk;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::interface::reads::{ReadBatch, ReadLeaves, Ticket, check_count};

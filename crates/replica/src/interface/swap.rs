@@ -1,9 +1,9 @@
 //! Effects and events of a [staged release](crate::staging). The *standby* is the next program on this
 //! machine, until it executes.
 
-use smr_app::host::tentative::SlotEnd;
-use smr_app::state::Chunk;
 use smr_crypto::Digest;
+use smr_exec::host::tentative::SlotEnd;
+use smr_state::Chunk;
 use smr_wire::{Slot, Timestamp};
 
 use crate::parameters::scheduling::Scheduling;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use smr_app::host::timers::{HeldTimer, TimerSummary};
+use smr_exec::host::timers::{HeldTimer, TimerSummary};
 use smr_wire::delivery::StreamStatus;
 use smr_wire::{ClientId, Slot, Timestamp};
 

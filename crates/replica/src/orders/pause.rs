@@ -2,7 +2,7 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::host::tentative::verb_of;
+use smr_state::call::verb_of;
 
 use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;

@@ -8,7 +8,7 @@
 //!     or a command follows                the current program has run the migrations again by then
 //! ```
 
-use smr_app::state::MIGRATION_NAME_BYTES_MAX;
+use smr_state::MIGRATION_NAME_BYTES_MAX;
 use smr_wire::Slot;
 
 use super::{Applied, Genesis, Kind, SystemState};

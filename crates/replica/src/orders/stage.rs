@@ -1,6 +1,6 @@
 //! The order for a release without a stop; see [`crate::staging`].
 
-use smr_app::state::MIGRATION_NAME_BYTES_MAX;
+use smr_state::MIGRATION_NAME_BYTES_MAX;
 
 use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;

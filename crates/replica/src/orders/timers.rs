@@ -1,6 +1,6 @@
 //! The order to retry, cancel or park timers.
 
-use smr_app::host::timers::TimerChange;
+use smr_exec::host::timers::TimerChange;
 
 use super::{Applied, Genesis, Kind, SystemState};
 use crate::signed::signed;
@@ -44,8 +44,8 @@ impl Kind for TimerOrder {
 
 #[cfg(test)]
 mod tests {
-    use smr_app::host::timers::{TimerAction, TimerSelection};
     use smr_consensus::ProtocolName;
+    use smr_exec::host::timers::{TimerAction, TimerSelection};
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};

@@ -1,8 +1,8 @@
 //! Limits and timeouts of a replica. [`crate::settings`] lists which of them may change.
 
-use smr_app::HostConfig;
-pub use smr_app::Strategy;
 use smr_consensus::config::BadConfig;
+use smr_exec::HostConfig;
+pub use smr_exec::Strategy;
 use smr_wire::client::SESSION_KEPT_MS;
 use smr_wire::idempotency::KEPT_MS_MAX;
 

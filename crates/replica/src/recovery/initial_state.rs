@@ -5,10 +5,9 @@
 //! service, and so do the commands that wait on a condition: they have changed nothing. Delayed commands
 //! stay.
 
-use smr_app::RestoreError;
-use smr_app::host::without_waiting;
-use smr_app::state::Chunk;
 use smr_crypto::Digest;
+use smr_exec::host::without_waiting;
+use smr_state::{Chunk, RestoreError};
 
 /// The chunks of the host and its application.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -12,9 +12,9 @@
 //!     |<- SKIPPED_SLOTS + SLOTS_PER_MS for each ms since the backup ->|
 //! ```
 
-use smr_app::state::{Chunk, Section};
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::{Digest, IdentityKey};
+use smr_state::{Chunk, Section};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use crate::genesis::Genesis;
@@ -117,8 +117,8 @@ pub fn certified<'a>(
 
 #[cfg(test)]
 mod tests {
-    use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
     use smr_consensus::ProtocolName;
+    use smr_exec::host::timers::{TimerAction, TimerChange, TimerSelection};
     use smr_wire::client::CommandId;
     use smr_wire::{ClientId, ConfigurationNumber, SessionId};
 

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::host::HostState;
-use smr_app::state::PageReader;
+use smr_exec::host::HostState;
+use smr_state::PageReader;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 
@@ -143,9 +143,9 @@ impl Replica {
 mod tests {
     use std::sync::Arc;
 
-    use smr_app::state::{Chunk, Section};
     use smr_consensus::ProtocolName;
     use smr_crypto::Verifier;
+    use smr_state::{Chunk, Section};
 
     use super::*;
     use crate::common::{genesis, key, secrets};

@@ -1,8 +1,8 @@
 //! Checkpoints of this replica, from the application's state to the certificate; see [`crate::checkpoint`].
 
-use smr_app::state::Taken;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{EngineEvent, Record};
+use smr_state::Taken;
 use smr_wire::{Slot, Timestamp};
 
 use super::Replica;

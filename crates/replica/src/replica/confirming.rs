@@ -14,11 +14,11 @@ mod starting;
 
 use std::collections::BTreeMap;
 
-use smr_app::host::tentative::{SlotEnd, SlotMode};
-use smr_app::state::Chunk;
-use smr_app::{CommandOutcome, LateOutcome, Place, SlotWork};
 use smr_consensus::EngineEvent;
 use smr_crypto::Digest;
+use smr_exec::host::tentative::{SlotEnd, SlotMode};
+use smr_exec::{CommandOutcome, LateOutcome, SlotWork};
+use smr_state::{Chunk, Place};
 use smr_wire::Slot;
 
 use self::outvoted::Outvoted;

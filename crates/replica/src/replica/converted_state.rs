@@ -31,10 +31,10 @@ impl Replica {
 mod tests {
     use std::sync::Arc;
 
-    use smr_app::state::{Chunk, Section};
     use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
     use smr_consensus::{Batch, EngineEvent, Entry, EntryBody, ProtocolName};
     use smr_crypto::{Digest, Verifier};
+    use smr_state::{Chunk, Section};
     use smr_wire::{Call, ReplicaId, Request, Slot, Timestamp};
 
     use super::*;

@@ -7,9 +7,9 @@
 //!   before gets [`Refusal::Stale`], which names no question.
 //! - A repeat of an idempotency key gets the earlier outcome only if the commands are equal.
 
-use smr_app::reply_room::ReplyRoom;
-use smr_app::{CommandFault, HostCommand};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::reply_room::ReplyRoom;
+use smr_exec::{CommandFault, HostCommand};
 use smr_uds::Fault;
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, TRY_LATER};
 use smr_wire::idempotency::KeyHeader;

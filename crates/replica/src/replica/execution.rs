@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use smr_app::declared::decode;
-use smr_app::host::timers::TimerRules;
-use smr_app::reply_room::ReplyRoom;
-use smr_app::{CommandFault, CommandOutcome, Deadlines, HostCommand, LateOutcome, SlotRules, SlotWork};
 use smr_consensus::batch::{EntryBody, SystemEntry};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, EngineEvent};
 use smr_crypto::Digest;
+use smr_exec::declared::decode;
+use smr_exec::host::timers::TimerRules;
+use smr_exec::reply_room::ReplyRoom;
+use smr_exec::{CommandFault, CommandOutcome, Deadlines, HostCommand, LateOutcome, SlotRules, SlotWork};
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, STATE_FULL, TRY_LATER, TimedCommand};
 use smr_wire::web::Sealed;
 use smr_wire::{Call, ClientId, Outcome, Refusal, ReplicaId, Request, Slot, Timestamp};

@@ -1,6 +1,6 @@
 //! Admits commands with idempotency keys, and answers their repeats; see [`crate::idempotency`].
 
-use smr_app::reply_room::ReplyRoom;
+use smr_exec::reply_room::ReplyRoom;
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::{Acknowledgement, KeyHeader};
 use smr_wire::{Call, ClientId, Outcome, Refusal, Timestamp};

@@ -7,10 +7,10 @@
 //!     a slot has a command       --> the replica ends, so that the right program is started
 //! ```
 
-use smr_app::SlotWork;
-use smr_app::state::Chunk;
 use smr_consensus::batch::{Batch, EntryBody};
 use smr_crypto::Digest;
+use smr_exec::SlotWork;
+use smr_state::Chunk;
 use smr_wire::Slot;
 
 use super::Replica;
@@ -500,7 +500,7 @@ mod tests {
             1,
             StandbyReport::Switched {
                 program: build(2),
-                state: smr_app::host::tentative::SlotEnd::default(),
+                state: smr_exec::host::tentative::SlotEnd::default(),
             },
         );
         assert_eq!(after(&mut replica, 5000), (build(1), true, true));

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::{CommandOutcome, LateOutcome};
+use smr_exec::{CommandOutcome, LateOutcome};
 use smr_wire::frames::Accepts;
 use smr_wire::stream::{self, Push, SUBSCRIBED_MS};
 use smr_wire::{ClientId, Outcome, Request, Slot, Timestamp};

@@ -22,8 +22,8 @@ mod snapshots;
 mod stale;
 mod tally;
 
-use smr_app::HostCommand;
 use smr_consensus::{Entry, EntryBody, ProtocolName};
+use smr_exec::HostCommand;
 use smr_wire::client::{CommandId, FaultModel};
 use smr_wire::frames::Accepts;
 use smr_wire::{ConfigurationNumber, Hint, Outcome, Reply, ReplyProof, Request, Slot};

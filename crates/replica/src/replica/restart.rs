@@ -11,8 +11,8 @@
 //! sealed the configuration, no command above their highest decided slot is acknowledged. So the
 //! configuration ends there.
 
-use smr_app::{SlotRules, SlotWork};
 use smr_consensus::{EngineEvent, Protocol, Record, record};
+use smr_exec::{SlotRules, SlotWork};
 use smr_wire::{ConfigurationNumber, Slot};
 
 use super::Replica;

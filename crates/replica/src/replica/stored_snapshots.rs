@@ -11,12 +11,12 @@
 
 use std::sync::Arc;
 
-use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::protocol::Base;
 use smr_consensus::record::Unfit;
 use smr_consensus::{Protocol, Record, Written};
 use smr_crypto::{PublicKey, Verifier};
+use smr_state::Chunk;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use super::Replica;

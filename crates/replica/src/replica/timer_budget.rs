@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use smr_app::host::timers::{DUE_MAX, TimerRules};
+use smr_exec::host::timers::{DUE_MAX, TimerRules};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;

@@ -1,9 +1,9 @@
 //! State transfer of this replica, in both directions; see [`crate::transfer`].
 
-use smr_app::state::Chunk;
 use smr_consensus::EngineEvent;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::Digest;
+use smr_state::Chunk;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Replica;

@@ -22,10 +22,10 @@ mod verdict;
 use std::collections::VecDeque;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
 use smr_consensus::Group;
 use smr_consensus::verified::Rules;
 use smr_crypto::{Digest, Signature};
+use smr_exec::host::timers::{TimerAction, TimerChange, TimerSelection};
 use smr_wire::client::{EXPIRED, FaultModel};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 

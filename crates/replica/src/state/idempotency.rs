@@ -23,8 +23,8 @@ mod usage;
 use std::collections::{BTreeMap, VecDeque};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, Section};
 use smr_crypto::Digest;
+use smr_state::{Chunk, Section};
 use smr_wire::client::{CommandId, EXPIRED, READS_ONLY, STATE_FULL, TRY_LATER};
 use smr_wire::idempotency::{
     Acknowledgement, IdempotencyKey, KEPT_MS_MAX, KEY_REUSED, KEYS_FULL, KeyHeader, freed,

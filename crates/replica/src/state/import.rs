@@ -1,8 +1,8 @@
 //! The administrator's leave to write a table directly. It travels in each request of an import, so it needs
 //! no order and no state.
 
-use smr_app::HostCommand;
-use smr_app::host::import::{GRANTED, HEAD, Request};
+use smr_exec::HostCommand;
+use smr_state::import::{GRANTED, HEAD, Request};
 use smr_wire::{ClientId, ServiceId, Timestamp, encode};
 
 use crate::signed::signed;

@@ -1,7 +1,7 @@
 //! Values that stand before the state of the application in a snapshot.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, Section};
+use smr_state::{Chunk, Section};
 
 /// Encodes a value that precedes other values in a snapshot.
 pub(crate) fn sections_of(value: &impl BorshSerialize) -> Vec<Section> {

@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, Section};
 use smr_consensus::batch::BATCH_ENTRIES_MAX;
 use smr_crypto::Digest;
+use smr_state::{Chunk, Section};
 use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Timestamp};
 

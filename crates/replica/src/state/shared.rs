@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use borsh::BorshSerialize;
-use smr_app::state::{SOUND_WITHIN_CUTS, Section};
+use smr_state::{SOUND_WITHIN_CUTS, Section};
 
 use crate::state::sections;
 

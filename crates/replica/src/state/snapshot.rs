@@ -10,9 +10,9 @@
 //! to them. So a snapshot costs only what has changed since.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_crypto::{Digest, merkle};
+use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
 
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::sections::sections_of;

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::host::swap::Migrating;
 use smr_consensus::Group;
 use smr_crypto::Digest;
+use smr_exec::host::swap::Migrating;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
 /// Most characters of the reason for a failure.

@@ -3,13 +3,13 @@
 pub(crate) mod stored;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::timers::TimerChange;
 use smr_consensus::batch::SYSTEM_ENTRY_BYTES_MAX;
 use smr_consensus::trusted_core::{AttestedDealing, Scope};
 use smr_consensus::verified::Rules;
 use smr_crypto::Digest;
 use smr_crypto::dkg::{self, Assurance, Ceremony, Outcome, Progress};
 use smr_crypto::threshold::GroupKey;
+use smr_exec::host::timers::TimerChange;
 use smr_wire::client::Endpoints;
 use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
@@ -85,7 +85,7 @@ pub enum SystemCommand {
         attempt: u32,
         command: Box<dkg::Command>,
     } = 0,
-    /// A fill marker: admitted commands no longer wait for later ones; see [`smr_app::SlotWork::fill`]. A
+    /// A fill marker: admitted commands no longer wait for later ones; see [`smr_exec::SlotWork::fill`]. A
     /// replica offers it when its application stands still. So a primary cannot delay admitted commands by
     /// withholding others. `end` is the last slot that the author has admitted. It makes each marker
     /// different.

@@ -16,9 +16,9 @@
 use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::timers::DUE_MAX;
 use smr_consensus::Group;
 use smr_crypto::Digest;
+use smr_exec::host::timers::DUE_MAX;
 use smr_wire::ReplicaId;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]

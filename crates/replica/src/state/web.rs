@@ -22,9 +22,9 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::state::Chunk;
 use smr_consensus::Group;
 use smr_crypto::{Claim, Digest, PublicKey, Verifier};
+use smr_state::Chunk;
 use smr_wire::web::{Content, Denial, Identity, LIFE_MS_MAX, Reason, Sealed, Sender, Standing, Visitor};
 use smr_wire::{ServiceId, Timestamp};
 

@@ -1,6 +1,6 @@
 //! A whole replica behind a gateway that does not follow the rules.
 
-use smr_app::{HostCommand, LateOutcome};
+use smr_exec::{HostCommand, LateOutcome};
 use smr_replica::NewPolicy;
 use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, freed_by};
 use smr_wire::web::{

@@ -1,6 +1,6 @@
 //! Commands with idempotency keys in a whole replica.
 
-use smr_app::LateOutcome;
+use smr_exec::LateOutcome;
 use smr_wire::idempotency::{Acknowledgement, IdempotencyKey, KEYS_FULL, KeyHeader, freed};
 
 use super::*;

@@ -6,9 +6,9 @@ use std::fs::File;
 use std::io::{BufReader, BufWriter, Seek, Write};
 
 use borsh::BorshDeserialize;
-use smr_app::host::import::{Form, Problem, Row, key_digest};
 use smr_crypto::Digest;
 use smr_crypto::digest::Hasher;
+use smr_state::import::{Form, Problem, Row, key_digest};
 
 use super::options::{Destination, Error};
 use crate::json;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
-use smr_app::host::import::Form;
+use smr_state::import::Form;
 use smr_text::words::counted;
 
 use super::checked::{Collector, Entry, Object};

@@ -3,8 +3,8 @@
 use std::io;
 use std::ops::Range;
 
-use smr_app::state::outline::header_chunks;
-use smr_app::state::{Chunk, SECTION_CHUNKS_MAX};
+use smr_state::outline::header_chunks;
+use smr_state::{Chunk, SECTION_CHUNKS_MAX};
 
 use super::StateError;
 

@@ -5,8 +5,8 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
 
-use smr_app::state::Chunk;
-use smr_app::state::outline::CheckedPage;
+use smr_state::Chunk;
+use smr_state::outline::CheckedPage;
 
 use super::{Chunks, StateError};
 

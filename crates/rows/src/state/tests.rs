@@ -1,8 +1,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use smr_app::TimerState;
-use smr_app::state::{Chunk, Section, TIMER_COMMAND_BYTES_MAX};
+use smr_state::{Chunk, Section, TIMER_COMMAND_BYTES_MAX, TimerState};
 use smr_wire::encode;
 
 use super::*;

@@ -1,10 +1,9 @@
 //! Tables, cells, counters, streams and timers, all as rows with a key and a value.
 
-use smr_app::Timer;
-use smr_app::declared::MARK;
-use smr_app::host::timers::TimerStateKind;
-use smr_app::state::outline::StreamItem;
-use smr_app::state::stream_entry;
+use smr_exec::declared::MARK;
+use smr_exec::host::timers::TimerStateKind;
+use smr_state::outline::StreamItem;
+use smr_state::{Timer, stream_entry};
 
 use super::WriteError;
 use super::lines::Object;

@@ -1,4 +1,4 @@
-use smr_app::state::{Chunk, Section};
+use smr_state::{Chunk, Section};
 use smr_wire::encode;
 
 use super::*;

@@ -1,9 +1,9 @@
 //! The indexes that an application declares.
 
-use smr_app::state::{INDEXES_NEED_ATOMIC, IndexDefinition, JsonField, TextOrder};
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::index::Order;
 use smr_proto::v1::{Container, Declaration, Index};
+use smr_state::{INDEXES_NEED_ATOMIC, IndexDefinition, JsonField, TextOrder};
 
 use super::check_name;
 use crate::limits::{INDEX_FIELDS_MAX, INDEXES_MAX, POINTER_BYTES_MAX};

@@ -7,7 +7,12 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::fields::Part;
+/// A part of the path to a field.
+#[derive(Clone, Copy)]
+pub(super) enum Part<'a> {
+    Key(&'a str),
+    Item(usize),
+}
 
 /// The schemas that apply to one part of a row.
 pub(super) struct Schemas<'a> {

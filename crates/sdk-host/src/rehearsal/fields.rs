@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::absent::{Schemas, each_absent};
+use super::absent::{Part, Schemas, each_absent};
 
 const PROBE: &str = "smrcloud-probe";
 
@@ -43,13 +43,6 @@ pub(super) struct Fields<F> {
     is_known: BTreeMap<String, bool>,
     rows: BTreeMap<String, u64>,
     absent: BTreeSet<String>,
-}
-
-/// A part of the path to a field.
-#[derive(Clone, Copy)]
-pub(super) enum Part<'a> {
-    Key(&'a str),
-    Item(usize),
 }
 
 impl<F: Fn(Vec<u8>) -> Option<Vec<u8>>> Fields<F> {

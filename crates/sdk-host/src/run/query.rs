@@ -2,9 +2,9 @@
 
 use std::ops::Bound;
 
-use smr_app::state::{JsonRange, Paging};
 use smr_proto::v1::query::Rows;
 use smr_proto::v1::{self, IndexRange, KeyRange, Query};
+use smr_state::{JsonRange, Paging};
 
 use super::{ENTRY_BYTES, Entries, Held, Run, at_most};
 use crate::broken::Broken;

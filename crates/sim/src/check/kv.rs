@@ -218,6 +218,6 @@ fn only_reads(op: &Op, answer: &str) -> bool {
 /// Encodes `text` as a word of the application.
 fn word(text: &str) -> String {
     let mut bytes = Vec::new();
-    smr_app::text::write_word(&mut bytes, text.as_bytes());
+    smr_state::text::write_word(&mut bytes, text.as_bytes());
     String::from_utf8_lossy(&bytes).into_owned()
 }

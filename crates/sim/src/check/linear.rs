@@ -22,8 +22,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Display, Formatter, Result as FmtResult};
 
-pub use super::kv::{check_keys, check_kv, check_store};
-
 /// The sequential specification.
 pub trait Model {
     type State: Clone + Ord + Debug;

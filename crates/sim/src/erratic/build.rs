@@ -1,8 +1,8 @@
 //! The builds of [`VERSIONED`](super::VERSIONED). Each keeps the journal in rows of its own form, so a row
 //! that has missed a conversion, or has had one too many, spoils the audit.
 
-use smr_app::state::{Migration, State, Table};
 use smr_crypto::Digest;
+use smr_state::{Migration, State, Table};
 
 /// Bytes of a row, so that few rows fill a page.
 const ROW_BYTES: usize = 400;

@@ -2,8 +2,8 @@
 
 use std::sync::mpsc::Receiver;
 
-use smr_app::AnyHost;
-use smr_app::host::swap::{Roots, Transition};
+use smr_exec::AnyHost;
+use smr_exec::host::swap::{Roots, Transition};
 use smr_replica::staging::Process;
 use smr_replica::swap::{Standby, StandbyReport};
 use smr_uds::Seeded;

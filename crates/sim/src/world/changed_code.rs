@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use smr_app::SlotWork;
+use smr_exec::SlotWork;
 use smr_replica::witness::Accepted;
 use smr_replica::{Event, Flaw, Observation};
 use smr_wire::Slot;

@@ -1,14 +1,15 @@
 //! An upgrade that converts the stored state. The simulated conversion switches confirmation on, so the state
 //! differs from the certified one.
 
-use smr_app::state::Section;
 use smr_crypto::Digest;
 use smr_replica::{Found, Snapshot};
+use smr_state::Section;
 use smr_wire::Slot;
 
 use super::World;
 use crate::event::Fault;
 use crate::observe::Violation;
+use crate::setting::ANSWER_US;
 
 /// Interval at which the administrator checks the replicas, in microseconds.
 const LOOK_US: u64 = 20_000;

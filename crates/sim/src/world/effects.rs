@@ -1,16 +1,16 @@
 //! The simulated runtime: executes the effects of a replica.
 
-use smr_app::state::Taken;
-use smr_app::{CommandOutcome, HostEvent, SlotWork};
 use smr_consensus::protocol::EngineObservation;
 use smr_consensus::quorum::{Ballot, Phase};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Entry, EntryBody, Message as Ordering, lanes, pbft};
+use smr_exec::{CommandOutcome, HostEvent, SlotResult, SlotWork};
 use smr_replica::ConnectionId;
 use smr_replica::effect::{Observation, WhichHost};
 use smr_replica::message::PeerMessage;
 use smr_replica::system::SystemState;
 use smr_replica::{Effect, Event, Halt, Message, Snapshot};
+use smr_state::Taken;
 use smr_wire::client::{FaultModel, WIRE_VERSION, channel_statement};
 use smr_wire::frames::ClientFrame;
 use smr_wire::{Call, FromContact, Hint, ReplicaId, Slot, ToContact};
@@ -139,7 +139,7 @@ impl World {
             Effect::Swap(effect) => self.swap(machine, effect),
             Effect::Archive(_) => unreachable!("no simulated replica is archived"),
             Effect::Measure => {
-                let growth = self.machines[machine].host.growth();
+                let growth = self.machines[machine].host.observe().growth();
                 self.report_later(machine, 10, Event::Growth(growth));
             }
             Effect::Sign { statement, digest, share } => {
@@ -411,7 +411,7 @@ impl World {
     pub(super) fn run_host(&mut self, machine: usize) {
         let reported = self.machines[machine].run_host();
         for (event, stall) in reported {
-            if let HostEvent::Executed { slot, .. } = &event
+            if let HostEvent::Executed(SlotResult { slot, .. }) = &event
                 && let Some(stall) = stall.filter(|_| !self.machines[machine].is_stuck)
             {
                 self.stall(machine, *slot, stall);
@@ -419,7 +419,7 @@ impl World {
             if self.machines[machine].is_stuck {
                 return;
             }
-            let mut event = self.machines[machine].event_of(event);
+            let mut event = Machine::event_of(event);
             if let Event::Executed { outcomes, results, .. } = &mut event {
                 let reported = self.outcomes(machine, outcomes.clone());
                 // A replica that lies about replies does so in its hashes too.
@@ -478,7 +478,7 @@ impl World {
         let clock = self.clock();
         let host = &self.machines[machine].host;
         let starving = host.scheduler().is_starving().then_some(FILL_AFTER_US);
-        let due = host.due().map(|due| (due.since(clock) * 1000).max(FILL_AFTER_US));
+        let due = host.observe().due().map(|due| (due.since(clock) * 1000).max(FILL_AFTER_US));
         let Some(after_us) = starving.into_iter().chain(due).min() else {
             return;
         };
@@ -496,7 +496,7 @@ impl World {
             return;
         }
         let clock = self.clock();
-        if self.machines[machine].host.due().is_some_and(|due| due <= clock) {
+        if self.machines[machine].host.observe().due().is_some_and(|due| due <= clock) {
             self.step(machine, Event::TimersDue);
         }
         // The host runs ahead of the simulated time, so it may starve in a slot after a long command.

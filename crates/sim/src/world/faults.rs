@@ -205,7 +205,12 @@ impl World {
             Fault::Forget(machine) => self.forget(machine),
             Fault::Flip(machine, draw) => {
                 self.machines[machine].disk.iter_mut().for_each(|disk| disk.flip_next(draw));
-                if self.machines[machine].host.flip_bit(draw) {
+                if self.machines[machine]
+                    .host
+                    .observe()
+                    .containers()
+                    .is_some_and(|state| state.flip_bit(draw))
+                {
                     self.note(|_| {
                         Note::says(Party::Replica(machine), "has a bit of its memory flipped".into())
                     });
@@ -249,7 +254,7 @@ impl World {
     /// Whether no fault is still to begin or end, and no application of a correct replica has a timer.
     pub(crate) fn is_at_peace(&self) -> bool {
         !self.queue.values().any(|event| matches!(**event, SimEvent::Fault(_)))
-            && self.survivors().iter().all(|machine| self.machines[*machine].host.due().is_none())
+            && self.survivors().iter().all(|machine| self.machines[*machine].host.observe().due().is_none())
     }
 
     /// Correct replicas that run.

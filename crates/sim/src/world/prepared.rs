@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::state::Chunk;
 use smr_replica::{Phase, Status};
+use smr_state::Chunk;
 use smr_wire::{ReplicaId, Slot, View};
 
 use super::{Setting, World, adversary};

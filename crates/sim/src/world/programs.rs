@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use smr_app::SlotWork;
 use smr_crypto::Digest;
+use smr_exec::SlotWork;
 use smr_replica::programs::{Begins, Release, Right, Running};
 use smr_replica::{Event, Flaw, Halt, Observation};
 use smr_wire::Slot;

@@ -1,8 +1,8 @@
 //! Reads without a slot. The state of each must contain all commands with earlier answers.
 
-use smr_app::host::snapshot_reads::{Abandoned, ReadPoint, run_here};
-use smr_app::{CommandOutcome, HostCommand};
 use smr_consensus::{Entry, EntryBody};
+use smr_exec::host::snapshot_reads::{Abandoned, Ranges, ReadPoint, run_here};
+use smr_exec::{CommandOutcome, HostCommand};
 use smr_replica::Event;
 use smr_replica::reads::Asker;
 use smr_replica::sessions::Key;
@@ -26,7 +26,7 @@ impl World {
         for key in requests.iter().flat_map(|(_, request)| keys_of(request)) {
             self.watch_read(machine, &key, slot);
         }
-        let answers = self.machines[machine].host.read_at_rest(slot, commands);
+        let answers = self.machines[machine].host.read().at_rest(slot, commands);
         answers.iter().for_each(|answer| self.leak_answer(answer));
         let says = format!("answers {} reads from its state after s{slot}", answers.len());
         self.note(|_| Note::says(Party::Replica(machine), says));
@@ -46,8 +46,10 @@ impl World {
             let (took_us, outcome) = if command.command.ends_with(ENDLESS.0) {
                 (ENDLESS.1, Err(Abandoned::Hangs))
             } else {
-                let host = self.machines[machine].host.readable().expect("all builds of a run are atomic");
-                (200, run_here(host.begin(point, vec![command], None).remove(0)))
+                let reads = self.machines[machine].host.read();
+                assert!(reads.has_snapshots(), "all builds of a run are atomic");
+                let read = reads.on_snapshot(point, vec![command], Ranges::Ignored, None).remove(0);
+                (200, run_here(read).outcome)
             };
             if let Ok(CommandOutcome::Answer(answer)) = &outcome {
                 self.leak_answer(answer);

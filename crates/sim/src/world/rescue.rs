@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use smr_app::state::Section;
 use smr_consensus::evidence::{Evidence, Reader, batch, decision};
 use smr_consensus::verified::Rules;
 use smr_consensus::{Batch, Group, Written};
@@ -13,6 +12,7 @@ use smr_replica::rescue::with_members;
 use smr_replica::{
     Configuration, Dump, Effect, Event, Found, Input, Offline, Reconfiguration, Replica, Snapshot,
 };
+use smr_state::Section;
 use smr_wire::{Slot, View};
 
 use super::World;
@@ -160,7 +160,7 @@ impl World {
                     }
                     _ => {}
                 }
-                events.extend(machine.run_host().into_iter().map(|(event, _)| machine.event_of(event)));
+                events.extend(machine.run_host().into_iter().map(|(event, _)| Machine::event_of(event)));
             }
         }
         Err(fails(format!("slot {last} is not reached: {:?}", machine.replica.status())))

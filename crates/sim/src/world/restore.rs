@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::state::Chunk;
 use smr_replica::restore::{after_unused_slots, certified};
 use smr_replica::system::SystemState;
 use smr_replica::{Event, RestartCertificate};
+use smr_state::Chunk;
 use smr_wire::{ConfigurationNumber, ReplicaId};
 
 use super::World;

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-use smr_app::host::swap::{Roots, Transition, swappable};
-use smr_app::state::Chunk;
 use smr_crypto::Digest;
+use smr_exec::host::swap::{Roots, Transition};
 use smr_replica::staging::StagePlan;
 use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
 use smr_replica::{Event, Stage};
+use smr_state::Chunk;
 
 use super::World;
 use crate::event::SimEvent;
@@ -41,7 +41,7 @@ impl World {
             SwapEffect::TakeOver(slot) => {
                 let Preparation { next, .. } =
                     self.machines[machine].standby.take().expect("it has switched");
-                swappable(&*next.host).expect("it has imported a state").continue_after(slot);
+                next.host.swap().continue_after(slot);
                 self.drop_reports(machine);
                 self.observer.installs(machine, slot);
                 self.programs.installed.insert(machine, next.program);
@@ -126,7 +126,7 @@ impl World {
         } else if let Some(chunks) = chunks {
             drop(sender.send(Roots::read(&chunks).map_err(|error| error.to_string())));
         } else {
-            swappable(&*own.host).expect("it wraps no other host").export(sender);
+            own.host.swap().export(sender);
             self.run_host(machine);
         }
     }

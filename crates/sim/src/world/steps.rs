@@ -1,6 +1,5 @@
 //! The processing of events.
 
-use smr_app::builtin;
 use smr_consensus::Protocol as _;
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Incoming, Input, Message};
@@ -154,7 +153,7 @@ impl World {
         let last_of_old_share = self.replica(machine).system().resharing.since;
         let had_old_share = self.replica(machine).has_share_for(last_of_old_share);
         let Machine { replica, host, adversary, .. } = &mut self.machines[machine];
-        if matches!(event, Event::Start) && builtin::find(&self.genesis.application).is_some() {
+        if matches!(event, Event::Start) && smr_builtins::find(&self.genesis.application).is_some() {
             replica.set_builtin();
         }
         let event = replica.classify(event, &**host);

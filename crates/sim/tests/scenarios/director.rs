@@ -2,17 +2,17 @@
 
 use smr_consensus::EngineTimer;
 use smr_replica::{Phase, Timer};
+use smr_sim::adversary::{self, Adversary};
+use smr_sim::check::kv::check_kv;
+use smr_sim::event::{Letter, Note, Party};
+use smr_sim::history::{Ask, BankOp, Record};
+use smr_sim::words;
+use smr_sim::world::World;
 use smr_wire::{Slot, View};
 
 use crate::scenarios::options::Options;
 use crate::scenarios::record;
 use crate::scenarios::select::{Filter, client, parties, replicas};
-use smr_sim::adversary::{self, Adversary};
-use smr_sim::check::linear;
-use smr_sim::event::{Letter, Note, Party};
-use smr_sim::history::{Ask, BankOp, Record};
-use smr_sim::words;
-use smr_sim::world::World;
 
 /// Maximum number of deliveries in a step. It ends exchanges that would continue for ever.
 const DELIVERIES_MAX: usize = 20_000;
@@ -76,7 +76,7 @@ impl Director {
     pub(crate) fn ends(&self) -> Result<(), String> {
         match &self.world {
             Some(world) if world.setting().application == "kv" => {
-                linear::check_kv(world.clients().history()).map_err(|why| format!("linearizability: {why}"))
+                check_kv(world.clients().history()).map_err(|why| format!("linearizability: {why}"))
             }
             Some(_) => Ok(()),
             None => Err("the script has no step".into()),

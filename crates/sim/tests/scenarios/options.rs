@@ -119,7 +119,7 @@ fn kind(proof: &str) -> Result<Kind, String> {
 }
 
 fn application(name: &str) -> Result<String, String> {
-    match smr_app::builtin::find(name) {
+    match smr_builtins::find(name) {
         Some(_) => Ok(name.into()),
         None if is_erratic(name) => Ok(name.into()),
         None => Err(format!("there is no application {name:?}")),

@@ -3,10 +3,10 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use smr_app::host::SlotRules;
-use smr_app::state::{Chunk, Section, Taken};
-use smr_app::{AnyHost, HostCommand, HostConfig, HostEvent, SlotWork, Strategy, builtin};
 use smr_crypto::{Digest, PublicKey};
+use smr_exec::host::SlotRules;
+use smr_exec::{AnyHost, HostCommand, HostConfig, HostEvent, SlotResult, SlotWork, Strategy};
+use smr_state::{Chunk, Section, Taken};
 use smr_uds::Seeded;
 use smr_wire::{ClientId, Slot, Timestamp};
 use smr_wire_fuzz::{Dice, runs, text};
@@ -29,7 +29,8 @@ impl Bench {
         let sink = reported.clone();
         let sink = Arc::new(move |event| lock(&sink).push(event));
         let config = HostConfig::new(smr_uds::preset::by_name("sat", 2).expect("a preset"));
-        let host = builtin::find(application).expect("built in").start(config, sink).expect("valid settings");
+        let host =
+            smr_builtins::find(application).expect("built in").start(config, sink).expect("valid settings");
         Bench { host, executor: Seeded::new(seed), reported, slot: Slot(0) }
     }
 
@@ -46,8 +47,7 @@ impl Bench {
             SlotWork { slot, time, seed, commands, timers: true, fill: true, rules: SlotRules::default() };
         self.host.execute(work).expect("within the host's limits");
         let events = self.run();
-        let ended =
-            |event: &HostEvent| matches!(event, HostEvent::Executed { slot, .. } if *slot == self.slot);
+        let ended = |event: &HostEvent| matches!(event, HostEvent::Executed(SlotResult { slot, .. }) if *slot == self.slot);
         assert!(events.iter().any(ended), "slot {} did not end: {events:?}", self.slot);
     }
 

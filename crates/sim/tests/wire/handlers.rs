@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use smr_app::{CommandOutcome, SlotWork};
 use smr_consensus::ProtocolName;
 use smr_consensus::trusted_core::SoftwareCore;
+use smr_exec::{CommandOutcome, SlotWork};
 use smr_replica::effect::Observation;
 use smr_replica::message::PeerMessage;
 use smr_replica::{Effect, Event, Halt, Incoming, Input, Message, Phase, Replica, Timer};

@@ -1,13 +1,12 @@
 //! Valid values of the kinds that a short run lacks. Where possible they take slots and certificates from a
 //! recorded message, so that they mean something to its receiver.
 
-use smr_app::Place;
-use smr_app::host::swap::Migrating;
-use smr_app::host::tentative::{self, Root, RootHash};
-use smr_app::host::timers::{TimerAction, TimerChange};
 use smr_consensus::sync::SyncMessage;
 use smr_consensus::{Batch, Message as Ordering, lanes, pbft};
 use smr_crypto::{Digest, IdentityKey};
+use smr_exec::host::swap::Migrating;
+use smr_exec::host::tentative::{Root, RootHash};
+use smr_exec::host::timers::{TimerAction, TimerChange};
 use smr_replica::confirmation::{Confirm, Doubt, Entry, Interrupted, Mistake, Observed, Suspect};
 use smr_replica::erasure::NextKey;
 use smr_replica::message::{PeerMessage, SlotResult};
@@ -22,6 +21,7 @@ use smr_replica::{
     NewPolicy, NewRights, NewScheduling, NewSettings, Order, ReadmissionCertificate, Reconfiguration,
     Reversal, Right, Rights, Scheduling, Stage, Statement, TimerOrder, ZoneGrant, ZoneReadmission,
 };
+use smr_state::Place;
 use smr_wire::client::CommandId;
 use smr_wire::frames::{ClientFrame, ContactFrame};
 use smr_wire::{
@@ -151,7 +151,8 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
     let readmission = ReadmissionCertificate::sign(key, service, ReplicaId(1), number, key.public());
     let grant = ZoneGrant::sign(key, service, key.public(), [key.public()].into(), at);
     let place = Place { slot, position: 2, path: vec![1], history: service.0 };
-    let root = Root { place: place.clone(), call: tentative::Call::of(ClientId(key.public()), b"book") };
+    let root =
+        Root { place: place.clone(), call: smr_state::call::Call::of(ClientId(key.public()), b"book") };
     let suspects = vec![Suspect { root, entries: vec![Entry { table: "t".into(), key: vec![7] }] }];
     let observed = Some(Observed { mistake: Mistake::Changes, suspects });
     let votes = vec![(ReplicaId(1), key.sign(&service.0))];

@@ -68,7 +68,7 @@ fn migrations() -> [Migration; 5] {
     ]
 }
 
-async fn entries<V: smr_app::state::Value + Serialize>(table: &Table<String, V>) -> Value {
+async fn entries<V: smr_state::Value + Serialize>(table: &Table<String, V>) -> Value {
     table.view().await.iter().map(|(key, value)| (key, json!(value))).collect()
 }
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use smr_app::Application;
-use smr_app::host::release::Rehearsal;
 use smr_crypto::Digest;
+use smr_exec::Application;
+use smr_exec::host::release::Rehearsal;
 use smr_trial::interleavings::Schedule;
 use smr_trial::local::LocalReplica;
 

@@ -1,6 +1,6 @@
 //! Visitors from the web in a test.
 
-use smr_app::HostCommand;
+use smr_exec::HostCommand;
 use smr_trial::{Caller, User};
 use smr_wire::ClientId;
 

@@ -3,14 +3,15 @@
 use std::sync::{Arc, mpsc};
 
 use smr::testing::User;
-use smr_app::host::snapshot_reads::{ReadPoint, run_here};
-use smr_app::host::tentative::{Call, Scope, SlotMode};
-use smr_app::{
-    AnyHost, CommandFault, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, LateOutcome, SlotRules,
-    SlotWork,
-};
 use smr_commands::form::{CATALOG, NO_SUCH_VERB};
 use smr_crypto::Digest;
+use smr_exec::host::snapshot_reads::{Ranges, ReadPoint, run_here};
+use smr_exec::host::tentative::{SlotEnd, SlotMode};
+use smr_exec::{
+    AnyHost, CommandFault, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, LateOutcome, SlotResult,
+    SlotRules, SlotWork,
+};
+use smr_state::call::{Call, Scope};
 use smr_trial::Caller;
 use smr_uds::{Seeded, preset};
 use smr_wire::stream::{Answer, Push, Request, Start, StreamError, Verb};
@@ -24,6 +25,8 @@ struct Hosted {
     events: mpsc::Receiver<HostEvent>,
     slot: Slot,
     rules: SlotRules,
+    /// That of the last slot.
+    end: Option<SlotEnd>,
 }
 
 impl Hosted {
@@ -33,7 +36,7 @@ impl Hosted {
         let host = Host::new(Desk::new(), HostConfig::new(preset::auto()), sink).expect("valid settings");
         let mut rules = SlotRules::default();
         rules.supervision.mode = SlotMode::Tentative;
-        Hosted { host, events, slot: Slot(0), rules }
+        Hosted { host, events, slot: Slot(0), rules, end: None }
     }
 
     /// The reply, which is empty for a command that waits, and the late outcomes.
@@ -43,9 +46,12 @@ impl Hosted {
         let work = SlotWork { slot, time, seed, commands: vec![command], timers: false, fill: true, rules };
         self.host.execute(work).expect("the next slot");
         Seeded::new(1).run(self.host.scheduler());
-        let Some(HostEvent::Executed { mut outcomes, late, .. }) = self.events.try_iter().last() else {
+        let Some(HostEvent::Executed(SlotResult { mut outcomes, late, end, .. })) =
+            self.events.try_iter().last()
+        else {
             panic!("slot {slot} was not executed")
         };
+        self.end = end;
         (outcomes.remove(0).map(reply).unwrap_or_default(), late)
     }
 }
@@ -108,8 +114,9 @@ fn a_snapshot_read_enforces_allow_and_has_its_user() {
     let (time, seed) = (Timestamp(1), Digest::default());
     let point = ReadPoint { slot: Slot(0), end: None, time, seed };
     let commands = vec![ann(b"staff"), ann(b"invariant"), Caller::Anonymous(0).command(b"staff")];
-    let reads = Hosted::new().host.readable().unwrap().begin(&point, commands, None);
-    let replies = reads.into_iter().map(|read| String::from_utf8(reply(run_here(read).unwrap())).unwrap());
+    let reads = Hosted::new().host.read().on_snapshot(&point, commands, Ranges::Ignored, None);
+    let replies =
+        reads.into_iter().map(|read| String::from_utf8(reply(run_here(read).outcome.unwrap())).unwrap());
     assert_eq!(
         Vec::from_iter(replies),
         [CLERK, &format!("error: {NO_SUCH_VERB}"), &format!("error: {SIGN_IN_FIRST}")]
@@ -120,7 +127,7 @@ fn a_snapshot_read_enforces_allow_and_has_its_user() {
 fn a_waiting_command_keeps_its_user_through_an_abort_and_is_paused_by_its_bare_bytes() {
     let (mut desk, open) = (Hosted::new(), Caller::Client(0).command(b"open"));
     desk.execute(ann(b"wait"));
-    let (end, call) = (desk.host.take_end(Slot(1)).unwrap(), Call::of(ann(b"").caller, b"wait"));
+    let (end, call) = (desk.end.take().unwrap(), Call::of(ann(b"").caller, b"wait"));
     assert_eq!(end.root(0).unwrap().0.call, call);
     let pause =
         (Scope { verb: call.verb, caller: Some(call.caller), command: Some(call.command) }, Timestamp(9));

@@ -59,7 +59,7 @@ fn a_verb_without_allow_is_like_one_that_does_not_exist() {
 
 #[test]
 fn an_application_without_declarations_gets_no_command_of_a_visitor() {
-    let mut kv = Service::new(|| smr_app::builtin::kv::Kv::new(smr_app::builtin::kv::Limits::default()));
+    let mut kv = Service::new(|| smr_builtins::kv::Kv::new(smr_builtins::kv::Limits::default()));
     let ann = kv.sign_in(clerk());
     assert_eq!(kv.call_as(ann, "put a 1"), "error: the application declares no commands");
 }

@@ -9,7 +9,10 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressFinish};
 use smr_admin::{Answer, AnyRequest, Follower, Service};
 use smr_cloud::logs::{self, Line};
-use smr_cloud::{DeployOptions, Places, Progress, ServiceDir, releases};
+use smr_cloud::{Progress, releases};
+use smr_machines::Places;
+use smr_records::options::DeployOptions;
+use smr_records::service::ServiceDir;
 use smr_wire::ReplicaId;
 use tempfile::NamedTempFile;
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use clap::Args;
-use smr_cloud::Record;
 use smr_cloud::adopt::{Key, adopt};
-use smr_cloud::backup::is_backup;
 use smr_cloud::key_shares::key_of;
-use smr_cloud::restore::Backup;
+use smr_records::record::Record;
+use smr_recovery::backup::is_backup;
+use smr_recovery::restore::Backup;
 
 use super::{plan, scheduled_backup};
 use crate::output::{Output, Trouble};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
-use smr_cloud::agent::{self, AgentOptions, LISTENS, ServeError, TOKEN_VARIABLE};
 use smr_crypto::PublicKey;
+use smr_machines::agent::{self, AgentOptions, LISTENS, ServeError, TOKEN_VARIABLE};
 use smr_node::log;
 use smr_os::files::{append, private_dir};
 

@@ -9,11 +9,11 @@ use smr_admin::operations::apply::Rehearse;
 use smr_admin::operations::withdraw::Withdraw;
 use smr_admin::{Mode, Operation};
 use smr_cloud::apply::{change_plan, dry_run, occupied_place, try_creation_lock};
-use smr_cloud::{
-    Consent, DeployOptions, Lock, Preparation, ProgramSource, RecordStore, ServiceDir, Stage,
-    remove_unfinished,
-};
+use smr_cloud::{Preparation, Stage, remove_unfinished};
 use smr_plan::{Blueprint, ServiceName};
+use smr_records::options::{Consent, DeployOptions, ProgramSource};
+use smr_records::record_store::{Lock, RecordStore};
+use smr_records::service::ServiceDir;
 
 use super::rehearsal::ConsentFlags;
 use super::{atomicity, change_words, down, plan, up};

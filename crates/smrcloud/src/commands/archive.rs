@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_archive::{Location, Verified};
-use smr_cloud::archiver::{Restorable, StoredBase};
-use smr_cloud::point_in_time::in_local_zone;
+use smr_records::archive::{Restorable, StoredBase};
+use smr_recovery::point_in_time::in_local_zone;
 
 use super::archived_commands::Listing;
 use crate::archive_access::ArchiveAccess;

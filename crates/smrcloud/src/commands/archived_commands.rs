@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_archive::{Archive, Until};
-use smr_cloud::point_in_time::{ArchivedCommand, Listed, Selection, in_local_zone, list_commands};
+use smr_recovery::point_in_time::{ArchivedCommand, Listed, Selection, in_local_zone, list_commands};
 use smr_text::untrusted::one_line;
 use smr_wire::Timestamp;
 

@@ -5,8 +5,11 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use clap::Args;
-use smr_cloud::{Record, RecordStore, ServiceDir, archiver};
 use smr_plan::{ArchivePolicy, Blueprint};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
+use smr_recovery::archiver;
 
 use crate::output::{Output, Trouble};
 use crate::services;

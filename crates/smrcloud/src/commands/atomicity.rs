@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use smr_cloud::health;
 use smr_cloud::scheduler::{described_atomicity, running_atomicity};
-use smr_cloud::{DeployError, health};
 use smr_plan::{Application, Atomicity, Blueprint, ServiceName};
+use smr_records::error::DeployError;
 use smr_text::untrusted::one_line;
 
 use crate::input::directory_of;
@@ -24,7 +25,8 @@ pub(super) fn described(
     }
     let unknown =
         |why: String| Ok(Err(format!("It is unknown whether the program is atomic: {}", one_line(&why))));
-    let (Ok(home), Ok(scratch)) = (services::home(), smr_cloud::private_temporary().tempdir()) else {
+    let (Ok(home), Ok(scratch)) = (services::home(), smr_records::privacy::private_temporary().tempdir())
+    else {
         return unknown("it needs a home directory and a temporary one to start.".to_owned());
     };
     let options = services::options(directory_of(description))?;

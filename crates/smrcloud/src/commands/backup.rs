@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_admin::operations::backup;
 use smr_admin::{Answer, Operation};
-use smr_cloud::backup::{Protection, check_replaceable};
 use smr_os::files::Secrecy;
+use smr_recovery::backup::{Protection, check_replaceable};
 use smr_text::layout::fitted;
 
 use crate::administration::Local;

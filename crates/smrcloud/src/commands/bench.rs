@@ -10,8 +10,11 @@ use smr_bench::{
     Length, Report, Run, WORKLOAD_BYTES_MAX, Workload, standard,
 };
 use smr_client::Config;
-use smr_cloud::{Owner, Record, ServiceDir, health};
+use smr_cloud::health;
 use smr_node::NodeStatus;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
+use smr_records::web::Owner;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::{WIDTH, wrap};
 use smr_wire::Descriptor;

@@ -15,11 +15,10 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use smr_app::builtin::{self, Builtin};
-use smr_app::declared::has_traceback;
-use smr_app::usage;
+use smr_builtins::{Builtin, usage};
 use smr_client::{Client, Failure, Trouble as Obstacle};
 use smr_crypto::threshold::ServiceKey;
+use smr_exec::declared::has_traceback;
 use smr_gateway::{Proof, command_of};
 use smr_plan::Application;
 use smr_text::units::{HOUR_MS, Kind, Quantity, SECOND_MS};
@@ -324,7 +323,7 @@ impl Call {
         let command = usage::command(&arguments, &[]);
         let reads_otherwise = |builtin: &Builtin| usage::command(&arguments, builtin.usages) != command;
         let is_unclear =
-            || command_of(&arguments, &[]) != command || builtin::registry().iter().any(reads_otherwise);
+            || command_of(&arguments, &[]) != command || smr_builtins::registry().iter().any(reads_otherwise);
         if callee.application.is_none() && arguments.len() > 1 && is_unclear() {
             let file = &self.service;
             return Err(Trouble::new(format!(
@@ -571,7 +570,7 @@ mod tests {
             ("unknown", b"get k\r\n", b"get k\r"),
             ("kv", b"\n", b""),
         ] {
-            let builtin = builtin::find(application);
+            let builtin = smr_builtins::find(application);
             assert_eq!(without_line_end(line.to_vec(), builtin), command, "{application}: {line:?}");
         }
     }

@@ -8,7 +8,7 @@ use smr_app_fuzz::{Budget, Campaign, CostMeter, SLOT_COMMANDS, Subject};
 use smr_bench::{COMMANDS_BYTES_MAX, CommandFile, Fit};
 use smr_plan::{Application, Blueprint, ProgramCost};
 
-use super::subject::Builds;
+use super::builds::Builds;
 use crate::input;
 use crate::output::{Output, Trouble};
 

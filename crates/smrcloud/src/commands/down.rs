@@ -8,9 +8,10 @@ use clap::Args;
 use smr_admin::operations::down;
 pub(crate) use smr_admin::operations::down::{STOP_TIMEOUT, words};
 use smr_admin::{Answer, Error, Mode, Operation, Service};
-use smr_cloud::{Losses, running};
+use smr_cloud::running;
 use smr_offer::documents::Details;
 use smr_plan::{Durability, ServiceName};
+use smr_records::options::Losses;
 use smr_text::layout::fitted;
 use ureq::http::Method;
 

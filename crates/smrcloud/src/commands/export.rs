@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressFinish};
-use smr_cloud::backup::is_backup;
-use smr_cloud::export::{Exported, IndexedBackup, ReadError, export, export_backup};
 use smr_os::files::Secrecy;
+use smr_recovery::backup::is_backup;
+use smr_recovery::export::{Exported, IndexedBackup, ReadError, export, export_backup};
 use smr_rows::write::{self, Audience, Request, WriteError};
 use smr_text::layout::fitted;
 use tokio::task::spawn_blocking;

@@ -15,7 +15,8 @@ use smr_text::shell::quoted;
 use smr_text::units::{DAY_MS, Kind, Quantity, SECOND_MS};
 use smr_text::words::WIDTH;
 
-use super::subject::{Builds, description_in};
+use super::builds::Builds;
+use super::subject::description_in;
 use super::trial::histories_in;
 use crate::arguments::{duration, own_name};
 use crate::output::{Output, Trouble};

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use smr_app::host::import::{Answer, Request, Target};
+use smr_state::import::{Answer, Request, Target};
 use smr_text::layout::fitted;
 
 use self::etcd::Etcd;

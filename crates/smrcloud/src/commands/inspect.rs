@@ -7,7 +7,7 @@ use clap::Args;
 use indicatif::ProgressFinish;
 use smr_admin::operations::inspect;
 use smr_admin::{Mode, Request};
-use smr_cloud::export::IndexedBackup;
+use smr_recovery::export::IndexedBackup;
 
 use crate::administration::{Administration, Anywhere, show};
 use crate::output::{Output, Trouble};

@@ -7,11 +7,15 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
+use smr_admin::operations::supervise;
 use smr_cloud::problem::Watch;
-use smr_cloud::{DeployOptions, Home, RecordStore, ServiceDir, watch_of};
+use smr_cloud::watch_of;
 use smr_node::trusted::tpm::Device;
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 
-use super::{service, supervise};
+use super::service;
 use crate::environment::{self, Variables};
 use crate::output::{Output, Trouble};
 use crate::services::TPM;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::provider::kubernetes::Kubectl;
+use smr_machines::kubernetes::Kubectl;
 use smr_node::monitoring::MonitoringAddress;
 
 use crate::output::{Output, Trouble};

@@ -6,11 +6,12 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
-use smr_cloud::{Record, RecordStore};
 use smr_plan::description::DESCRIPTION_BYTES_MAX;
 use smr_plan::{
     Application, Atomicity, Backups, Blueprint, Description, Existing, Facts, Prediction, ServiceName, Wishes,
 };
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
 
 use super::atomicity;
 use super::cost::CostFlags;
@@ -233,7 +234,7 @@ pub(super) fn read(file: &Path) -> Result<(String, Description), Trouble> {
     let text = input::text(file, DESCRIPTION_BYTES_MAX).map_err(|error| {
         Trouble::new(error).help("`smrcloud init` writes a service description to begin with")
     })?;
-    let builtins: Vec<&str> = smr_app::builtin::registry().iter().map(|builtin| builtin.name).collect();
+    let builtins: Vec<&str> = smr_builtins::registry().iter().map(|builtin| builtin.name).collect();
     let description =
         Description::parse(&text, &file.display().to_string(), &builtins).map_err(Trouble::in_file)?;
     Ok((text, description))

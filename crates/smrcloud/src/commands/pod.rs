@@ -54,9 +54,9 @@ impl Pod {
                     .result_on(Channel::Stderr, &notes.map_err(Trouble::new)?, |_| String::new())?;
             }
             Verb::HandOver => {
-                let scratch = smr_cloud::private_temporary().tempdir().map_err(Trouble::new)?;
+                let scratch = smr_records::privacy::private_temporary().tempdir().map_err(Trouble::new)?;
                 let (blueprint, options) = (plan::blueprint(Path::new("-"))?, services::options(".")?);
-                let home = smr_cloud::Home::at(scratch.path().join("home"));
+                let home = smr_records::service::Home::at(scratch.path().join("home"));
                 let handed = hand_over(&home, &blueprint, &options, scratch.path(), stdout().lock());
                 let handed = services::runtime()?.block_on(handed).map_err(Trouble::new)?;
                 Output { json: true }.result_on(Channel::Stderr, &handed, |_| String::new())?;

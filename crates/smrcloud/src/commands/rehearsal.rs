@@ -1,7 +1,7 @@
 //! The flags of the rehearsal, for `up`, `apply` and `rollback`.
 
 use clap::Args;
-use smr_cloud::Consent;
+use smr_records::options::Consent;
 
 #[derive(Args, Clone, Copy)]
 pub(super) struct ConsentFlags {

@@ -8,18 +8,19 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use smr_admin::operations::rescue;
+use smr_admin::operations::{rescue, supervise};
 use smr_admin::{Error, Mode, Service};
-use smr_cloud::DeployOptions;
-use smr_cloud::rescue::statement::Statement;
-use smr_cloud::rescue::{Log, Report, undo_unrecorded};
+use smr_cloud::salvage::execution::Log;
 use smr_plan::Durability;
+use smr_records::options::DeployOptions;
+use smr_records::statement::Statement;
+use smr_recovery::rescue::{Report, undo_unrecorded};
 use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
 
-use super::{down, plan, supervise, transfer_words};
+use super::{down, plan, transfer_words};
 use crate::administration::{Terminal, show};
 use crate::input;
 use crate::output::{Output, Trouble, ask};
@@ -155,9 +156,8 @@ impl Rescue {
         let done = runtime.block_on(rescue::complete(&on, examined))?;
         if is_ledger {
             output.note(ledger::NEXT);
-        } else if !supervise::runs(&service)? {
-            supervise::start(&service, home.path(), &options.machine.tpm)?;
         }
+        supervise::ensure(&on)?;
         show(&done.answer(&on), Mode::Change, output)
     }
 }

@@ -7,13 +7,13 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::operations::restore;
+use smr_admin::operations::restore::{Target, keeps_key};
 use smr_archive::Until;
-use smr_cloud::point_in_time::{NewestBase, Reached, Recovered};
-use smr_cloud::restore::{
-    Backup, BackupKeys, Build, Original, Purpose, at_places_of, blueprint, check_name, with_program,
-};
-use smr_cloud::{DeployOptions, Home, ProgramSource};
-use smr_plan::{Application, Backups, Blueprint, ServiceName};
+use smr_plan::{Backups, Blueprint, ServiceName};
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
+use smr_recovery::point_in_time::{NewestBase, Reached, Recovered};
+use smr_recovery::restore::{Backup, BackupKeys, Build, Original, Purpose, check_name};
 
 use self::archived::Archived;
 use super::subject::description_in;
@@ -98,21 +98,10 @@ impl Restore {
         let described = self.to.as_deref().zip(described);
         let described =
             described.map(|(file, read)| plan::for_recovery(file, read, old, output)).transpose()?;
-        let keeps_key = backup.has_keys() && purpose == Purpose::TakeOver;
-        let mut blueprint = blueprint(&backup, &name);
-        let mut backups = archived.as_ref().filter(|_| name == old.name).and_then(Archived::continuation);
-        if let Some(mut described) = described {
-            described.name.clone_from(&name);
-            blueprint = at_places_of(&blueprint, &described).map_err(Trouble::new)?;
-            backups = described.backups.filter(|_| self.name.is_none()).or(backups);
-            if builds.is_empty() {
-                (blueprint.application, blueprint.programs) = (described.application, described.programs);
-            }
-        }
-        blueprint.clients = clients.or(blueprint.clients);
-        let mut blueprint = backup.adapted(blueprint);
-        // Any other service may be a trial, which must not write among the backups of the original.
-        blueprint.backups = backups.filter(|_| keeps_key);
+        let keeps_key = keeps_key(&backup);
+        let continued = archived.as_ref().filter(|_| name == old.name).and_then(Archived::continuation);
+        let target = Target { name: &name, is_renamed: self.name.is_some(), described, clients, continued };
+        let mut blueprint = target.blueprint(&backup, &builds)?;
         // Backups that cannot work here must not prevent the restore.
         if let Some(why) = super::scheduled_backup::obstacle(&blueprint) {
             output.warning(&why);
@@ -216,7 +205,6 @@ impl Restore {
         self.name.as_deref().map_or_else(|| Ok(otherwise.clone()), services::name)
     }
 
-    /// Chooses the program: that of `--program`, else the `builds` of the backup, else the described one.
     fn options(
         &self,
         backup: &Backup,
@@ -226,28 +214,14 @@ impl Restore {
         let base = self.to.as_deref().map_or(Path::new(""), input::directory_of);
         let options = services::options(std::env::current_dir().map_err(Trouble::new)?.join(base))?;
         let options = DeployOptions { is_supervised: true, ..options };
-        let Some(program) = &self.program else {
-            return Ok(with_program(backup, builds, blueprint, options));
-        };
-        let program = std::path::absolute(program).map_err(Trouble::new)?;
-        if let Some(file) = description_in(&[program.clone().into()]) {
+        if let Some(program) = &self.program
+            && let program = std::path::absolute(program).map_err(Trouble::new)?
+            && let Some(file) = description_in(&[program.into()])
+        {
             let described = plan::blueprint(file)?;
             (blueprint.application, blueprint.programs) = (described.application, described.programs);
             return Ok(DeployOptions { base: input::directory_of(file).to_owned(), ..options });
         }
-        match &mut blueprint.application {
-            Application::Builtin(builtin) => Err(Trouble::new(format!(
-                "--program would not be used: the backup is of the built-in `{builtin}`"
-            ))
-            .help("leave it out")),
-            Application::Program(path) => {
-                *path = program.display().to_string();
-                blueprint.programs.clear();
-                Ok(options)
-            }
-            Application::Command(_) | Application::Image(_) => {
-                Ok(DeployOptions { program: ProgramSource::Pack(program), ..options })
-            }
-        }
+        Ok(restore::program(backup, builds, self.program.as_deref(), blueprint, options)?)
     }
 }

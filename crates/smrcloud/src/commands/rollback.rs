@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::operations::rollback;
-use smr_cloud::{Consent, DeployOptions};
+use smr_records::options::{Consent, DeployOptions};
 
 use super::rehearsal::ConsentFlags;
 use super::up;

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use rustix::fs::{Access, access};
-use smr_cloud::scheduled;
 use smr_plan::{BackupTarget, Blueprint};
+use smr_recovery::scheduled;
 
 use crate::output::{Output, Trouble};
 use crate::passphrase::Passphrase;

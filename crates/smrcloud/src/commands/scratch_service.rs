@@ -8,9 +8,13 @@ use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::{Operation, Service};
 use smr_bench::{CommandFile, CommandReport, CommandRun};
-use smr_cloud::{DeployOptions, Home, Lifetime, Places, RecordStore, ServiceDir, health};
+use smr_cloud::health;
+use smr_machines::{Lifetime, Places};
 use smr_node::{NodeStatus, program};
 use smr_plan::{Blueprint, Description};
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use smr_wire::Descriptor;
 use tempfile::TempDir;
 
@@ -57,7 +61,8 @@ impl Workshop {
     pub(super) fn in_dir(parent: &Path) -> Result<Workshop, Trouble> {
         let runtime = services::runtime()?;
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
-        let dir = smr_cloud::private_temporary().prefix("smrcloud-calibration-").tempdir_in(parent);
+        let dir =
+            smr_records::privacy::private_temporary().prefix("smrcloud-calibration-").tempdir_in(parent);
         let unusable = |error| Trouble::new(format!("cannot create a temporary directory: {error}"));
         Ok(Workshop { dir: dir.map_err(unusable)?, runtime, stop })
     }

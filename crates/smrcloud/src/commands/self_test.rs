@@ -5,8 +5,9 @@ use std::fmt;
 use std::time::Duration;
 
 use smr_client::Config;
-use smr_cloud::{RecordStore, ServiceDir};
 use smr_plan::Clients;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 use smr_wire::Descriptor;
 use smr_wire::client::ProofKind;
 use tokio::time::{sleep, timeout};

@@ -11,7 +11,10 @@ use serde_json::Value;
 use smr_admin::operations::status;
 use smr_admin::{Answer, Mode};
 use smr_cloud::status::ServiceStatus;
-use smr_cloud::{Home, Places, RecordStore, ServiceDir, Verdict, health};
+use smr_cloud::{Verdict, health};
+use smr_machines::Places;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 use smr_text::layout::shaped;
 
 use crate::administration::{Administration, Anywhere, show};

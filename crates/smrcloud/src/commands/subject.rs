@@ -3,74 +3,13 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use smr_app::builtin;
-use smr_app_fuzz::{Sources, Subject};
-use smr_cloud::Subjects;
-use smr_plan::{Application, Blueprint};
-use tempfile::TempDir;
+use smr_app_fuzz::Sources;
+use smr_plan::Application;
 
+use super::builds::Builds;
 use super::dev::project::only_description;
 use super::plan;
-use crate::input::directory_of;
 use crate::output::Trouble;
-use crate::services;
-use crate::stop::Stop;
-
-pub(super) struct Builds {
-    /// At least one.
-    pub(super) all: Vec<Subject>,
-    _packs: Option<(Subjects, TempDir)>,
-}
-
-impl Builds {
-    /// `flags` are those of `trial-replica`, for a command.
-    pub(super) fn of(words: &[OsString], flags: &[&str]) -> Result<Builds, Trouble> {
-        let Some(description) = description_in(words) else {
-            let zone = zone_flag();
-            let flags: Vec<&str> = zone.as_deref().into_iter().chain(flags.iter().copied()).collect();
-            return Builds::served(&flags, words, Sources::read(Path::new("."), words));
-        };
-        Builds::described(&plan::blueprint(description)?, description)
-    }
-
-    pub(super) fn described(blueprint: &Blueprint, description: &Path) -> Result<Builds, Trouble> {
-        if let Application::Builtin(name) = &blueprint.application {
-            let mut sources = Sources::default();
-            sources
-                .words
-                .extend(builtin::find(name).into_iter().flat_map(|it| it.usages).map(|it| it.verb.into()));
-            let mut builds = Builds::served(&["--builtin"], &[name.into()], sources)?;
-            builds.all[0].command_bytes_max = blueprint.command_bytes_max() as usize;
-            return Ok(builds);
-        }
-        let scratch = smr_cloud::private_temporary()
-            .tempdir()
-            .map_err(|error| Trouble::new(format!("no temporary directory: {error}")))?;
-        let (home, options) = (services::home()?, services::options(directory_of(description))?);
-        let packs = services::runtime()?.block_on(Subjects::of(&home, blueprint, &options, scratch.path()));
-        let packs = packs.map_err(Trouble::new)?;
-        Ok(Builds { all: packs.all.clone(), _packs: Some((packs, scratch)) })
-    }
-
-    /// Ctrl-C ends the fuzzer's runs instead of this process, which can then remove the packs.
-    pub(super) fn cancel_at_signals(&self) -> Result<(), Trouble> {
-        let (all, runtime) = (self.all.clone(), services::runtime()?);
-        let stop = runtime.block_on(async { Stop::listen() });
-        std::thread::spawn(move || {
-            runtime.block_on(stop.asked());
-            all.iter().for_each(Subject::cancel);
-        });
-        Ok(())
-    }
-
-    fn served(flags: &[&str], words: &[OsString], sources: Sources) -> Result<Builds, Trouble> {
-        let this = std::env::current_exe()
-            .map_err(|error| Trouble::new(format!("cannot find this program: {error}")))?;
-        let verb = [&["trial-replica"], flags, &["--"]].concat().into_iter().map(OsString::from);
-        let command = [this.into()].into_iter().chain(verb).chain(words.iter().cloned()).collect();
-        Ok(Builds { all: vec![Subject::new(command, sources)], _packs: None })
-    }
-}
 
 /// The time zone of the project in the working directory. A command is tried also beside a description that
 /// is not finished yet.
@@ -84,4 +23,16 @@ fn zone_flag() -> Option<String> {
 pub(super) fn description_in(words: &[OsString]) -> Option<&Path> {
     let [word] = words else { return None };
     Some(Path::new(word)).filter(|path| path.extension().is_some_and(|end| end.eq_ignore_ascii_case("toml")))
+}
+
+impl Builds {
+    /// `flags` are those of `trial-replica`, for a command.
+    pub(super) fn of(words: &[OsString], flags: &[&str]) -> Result<Builds, Trouble> {
+        let Some(description) = description_in(words) else {
+            let zone = zone_flag();
+            let flags: Vec<&str> = zone.as_deref().into_iter().chain(flags.iter().copied()).collect();
+            return Builds::served(&flags, words, Sources::read(Path::new("."), words));
+        };
+        Builds::described(&plan::blueprint(description)?, description)
+    }
 }

@@ -1,34 +1,26 @@
 //! `smrcloud supervise`: keeps a service running without a terminal. `up --detach` and systemd start it.
 
-use std::path::Path;
-use std::process::{Child, Command, ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::future::pending;
+use std::process::ExitCode;
 
 use clap::Args;
-use smr_cloud::problem::Watch;
-use smr_cloud::{
-    Departure, DeployError, DeployOptions, Event, Home, Lifetime, Losses, Machine, Places, ProgramSource,
-    Record, RecordStore, ServiceDir, Supervision, deploy, leave, remove, watch_of,
-};
+use futures_util::future::LocalBoxFuture;
+use smr_admin::operations::down::{self, Down};
+use smr_admin::operations::start::Start;
+use smr_admin::operations::supervise::{LOG_FILE, depart, first_in_line};
+use smr_admin::{Follower, Operation, Service};
+use smr_cloud::{Deployed, Event, Supervision};
+use smr_machines::{Lifetime, Places};
 use smr_node::log;
 use smr_node::trusted::tpm::Device;
-use smr_os::files::append;
-use tokio::time::sleep;
+use smr_records::options::{DeployOptions, Machine, ProgramSource};
+use smr_records::service::{Home, ServiceDir};
 use tracing::info;
 
-use super::{deployment_words, down};
+use super::deployment_words;
 use crate::output::{Output, Trouble};
 use crate::services;
 use crate::stop::Stop;
-
-/// The log of a supervisor without a terminal, in the directory of its service.
-const LOG_FILE: &str = "supervisor.log";
-
-/// Pause before a supervisor looks again whether another one still runs.
-const STANDBY: Duration = Duration::from_secs(1);
-
-/// How long a new supervisor may take to begin.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub(crate) struct Supervise {
@@ -71,19 +63,6 @@ impl Supervise {
     }
 }
 
-/// On SIGTERM, leaves a service to its replicas under agents. `None` if the whole service has to stop: after
-/// Ctrl-C, or because all its replicas are processes of this machine.
-pub(super) async fn depart(
-    service: &ServiceDir,
-    provider: &Places,
-    stop: &Stop,
-) -> Result<Option<Departure>, Trouble> {
-    match service.record().map_err(Trouble::new)?.filter(|_| stop.is_shutdown()) {
-        Some(record) => leave(&record, provider, down::STOP_TIMEOUT).await.map_err(Trouble::new),
-        None => Ok(None),
-    }
-}
-
 /// Keeps one service running.
 struct Keeper {
     home: Home,
@@ -97,29 +76,29 @@ impl Keeper {
     /// Starts the service if it does not run, and supervises it until another command stops it, or until
     /// this process is asked to end.
     async fn run(&self) -> Result<(), Trouble> {
-        let Some(record) = self.first_in_line().await? else { return Ok(()) };
+        let Keeper { home, service: dir, options, provider, .. } = self;
+        let follower = &Logged { keeper: self, stop: None };
+        let waiting = Service { home, dir, provider, options, customer: None, follower };
+        let Some(record) = first_in_line(&waiting).await? else { return Ok(()) };
         let stop = Stop::listen();
-        let on_progress = |progress: smr_cloud::Progress| self.say(&progress.words());
-        match deploy(&self.home, &record.blueprint, &self.options, &self.provider, on_progress, stop.asked())
-            .await
-        {
-            Ok(deployed) => deployed.shortfalls().iter().for_each(|shortfall| self.say(shortfall)),
-            Err(DeployError::Running { .. }) => {}
+        let service = &Service { follower: &Logged { keeper: self, stop: Some(&stop) }, ..waiting };
+        match Start(&record.blueprint).unless_running(service).await {
+            Ok(deployed) => {
+                deployed.iter().flat_map(Deployed::shortfalls).for_each(|shortfall| self.say(&shortfall));
+            }
             Err(_) if stop.is_asked() => return Ok(()),
-            Err(error) => return Err(down::trouble(&error, error.help())),
+            Err(error) => return Err(error.into()),
         }
         tokio::select! {
             biased;
             () = stop.asked() => {}
             () = self.supervise() => return Ok(()),
         }
-        if let Some(departure) = depart(&self.service, &self.provider, &stop).await? {
+        if let Some(departure) = depart(service, stop.signal()).await? {
             self.say(&deployment_words::of_departure(&departure));
             return Ok(());
         }
-        let name = self.service.name();
-        let removed =
-            remove(&self.home, name, &self.provider, down::STOP_TIMEOUT, false, Losses::Refused).await;
+        let removed = Down::STOP.perform(service).await;
         self.say(&down::words(&removed.map_err(Trouble::new)?));
         Ok(())
     }
@@ -144,54 +123,24 @@ impl Keeper {
             text.lines().filter(|line| !line.is_empty()).for_each(|line| info!("{line}"));
         }
     }
+}
 
-    /// Waits while another supervisor runs. `None` if the service was stopped or removed meanwhile.
-    async fn first_in_line(&self) -> Result<Option<Record>, Trouble> {
-        let mut waited = false;
-        loop {
-            let record = self.service.record().map_err(Trouble::new)?;
-            let Some(record) = record.filter(|record| !(waited && record.stopped)) else { return Ok(None) };
-            if watch_of(&record) == Watch::Left {
-                return Ok(Some(record));
-            }
-            if !waited {
-                self.say("another supervisor runs; this one takes over when it ends");
-            }
-            waited = true;
-            sleep(STANDBY).await;
+/// Follows the operations of a keeper.
+struct Logged<'a> {
+    keeper: &'a Keeper,
+    /// `None` while a signal ends the process at once.
+    stop: Option<&'a Stop>,
+}
+
+impl Follower for Logged<'_> {
+    fn say(&self, line: &str) {
+        self.keeper.say(line);
+    }
+
+    fn cancelled(&self) -> LocalBoxFuture<'_, ()> {
+        match self.stop {
+            Some(stop) => Box::pin(stop.asked()),
+            None => Box::pin(pending()),
         }
     }
-}
-
-/// Starts a supervisor in the background, and waits until it has begun.
-pub(crate) fn start(service: &ServiceDir, home: &Path, tpm: &Device) -> Result<(), Trouble> {
-    let binary = std::env::current_exe().map_err(Trouble::new)?;
-    let log = append(&service.path().join(LOG_FILE)).map_err(Trouble::new)?;
-    let also = log.try_clone().map_err(Trouble::new)?;
-    let mut command = Command::new(binary);
-    command.args(["supervise", service.name().as_str(), "--tpm", &tpm.to_string()]);
-    command.env("SMRCLOUD_HOME", std::path::absolute(home).map_err(Trouble::new)?).current_dir("/");
-    let started = command.stdin(Stdio::null()).stdout(log).stderr(also).spawn();
-    let mut started = started.map_err(Trouble::new)?;
-    let began = Instant::now();
-    // It ends at once if another one has just begun.
-    while !runs(service)? {
-        let path = service.path().join(LOG_FILE);
-        if (has_ended(&mut started) && !runs(service)?) || began.elapsed() > START_TIMEOUT {
-            return Err(Trouble::new("the service runs, but its supervisor does not start")
-                .help(format!("{} says why; `smrcloud up` tries again", path.display())));
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
-}
-
-/// Whether a supervisor runs.
-pub(crate) fn runs(service: &ServiceDir) -> Result<bool, Trouble> {
-    let record = service.record().map_err(Trouble::new)?;
-    Ok(record.is_some_and(|record| watch_of(&record) == Watch::Kept))
-}
-
-fn has_ended(child: &mut Child) -> bool {
-    !matches!(child.try_wait(), Ok(None))
 }

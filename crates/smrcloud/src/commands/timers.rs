@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
-use smr_app::host::timers::TimerAction;
-use smr_cloud::timers::{self, TimerRequest};
+use smr_exec::host::timers::TimerAction;
+use smr_recovery::timers::{self, TimerRequest};
 
 use crate::administration::{Administration, Anywhere};
 use crate::output::{Code, Output, Trouble};

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use smr_cloud::Places;
-use smr_cloud::provider::Transferred;
+use smr_machines::{Places, Transferred};
 
 use crate::output::{Output, Trouble};
 use crate::services;

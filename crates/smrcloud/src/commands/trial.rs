@@ -17,7 +17,8 @@ use smr_text::words::{WIDTH, wrap};
 use smr_trial::interleavings::Anomaly;
 use smr_trial::{Printed, Program, Trial};
 
-use super::subject::{Builds, description_in};
+use super::builds::Builds;
+use super::subject::description_in;
 use crate::arguments::size;
 use crate::input;
 use crate::output::{Output, Trouble};

@@ -5,7 +5,6 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 use clap::Args;
-use smr_app::builtin;
 use smr_sdk_host::{Builds, Launch, Transport};
 use smr_trial::NotStarted;
 use smr_trial::server::{Hosted, IS_RUST, serve};
@@ -31,7 +30,8 @@ pub(crate) struct TrialReplica {
 
 impl TrialReplica {
     pub(crate) fn run(self, _output: Output) -> Result<ExitCode, Trouble> {
-        if let Some(builtin) = self.command[0].to_str().filter(|_| self.builtin).and_then(builtin::find) {
+        if let Some(builtin) = self.command[0].to_str().filter(|_| self.builtin).and_then(smr_builtins::find)
+        {
             let hosted = |host| Hosted { name: builtin.name.to_owned(), host, process: None };
             return Ok(serve(|config, sink| {
                 builtin.start(config, sink).map(hosted).map_err(NotStarted::new)

@@ -7,28 +7,30 @@ use clap::Args;
 use serde::Serialize;
 use smr_admin::operations::apply::{self, Apply, Rehearse};
 use smr_admin::operations::down::{Down, unreached};
+use smr_admin::operations::supervise;
 use smr_admin::{Answer, Mode, Operation, Service, Unfollowed};
-use smr_app::builtin;
 use smr_cloud::losses::at_restart;
-use smr_cloud::point_in_time::Reached;
 use smr_cloud::problem::rescued_without;
-use smr_cloud::provider::kubernetes::reporting_waits;
 use smr_cloud::releases::{DryRun, checked_note};
-use smr_cloud::{
-    Consent, Departure, DeployOptions, Deployed, Lifetime, Losses, ProgramSource, Record, RecordStore,
-    Removed, ServiceDir, Supervision, health,
-};
+use smr_cloud::{Departure, Deployed, Removed, Supervision, health};
+use smr_machines::Lifetime;
+use smr_machines::kubernetes::reporting_waits;
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
+use smr_records::options::{Consent, DeployOptions, Losses, ProgramSource};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
+use smr_recovery::point_in_time::Reached;
 use smr_text::layout::fitted;
 
 use super::cost::CostFlags;
 use super::plan::Planned;
 use super::rehearsal::ConsentFlags;
 use super::self_test::SelfTest;
-use super::{atomicity, deployment_words, down, older_supervisor, plan, supervise};
+use super::{atomicity, deployment_words, down, older_supervisor, plan};
 use crate::administration::{Local, Terminal, show};
 use crate::arguments::own_name;
 use crate::environment;
@@ -266,13 +268,8 @@ pub(super) async fn run_restored(
     if let Some(before) = &before {
         follow_variables(before, &dir, options, output)?;
     }
-    if options.is_supervised && !supervise::runs(&dir)? {
-        supervise::start(&dir, home.path(), &options.machine.tpm)?;
-    }
-    if (blueprint.backup_schedule().is_some() || blueprint.archive().is_some())
-        && options.lifetime == Lifetime::Detached
-        && !supervise::runs(&dir)?
-    {
+    supervise::ensure(&service)?;
+    if supervise::is_missing_for_backups(&service, blueprint)? {
         let name = &blueprint.name;
         output.warning(&format!("backups need a supervisor; `smrcloud up {name} --detach` starts one"));
     }
@@ -326,7 +323,7 @@ pub(super) async fn run_restored(
     if supervision.is_replaced() {
         return finish(log, &deployed);
     }
-    if let Some(departure) = supervise::depart(&dir, &provider, &stop).await? {
+    if let Some(departure) = supervise::depart(&service, stop.signal()).await? {
         log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
         log.finish()
             .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
@@ -416,7 +413,9 @@ fn next_steps(deployed: &Deployed, self_test: SelfTest, blueprint: &Blueprint, d
 /// Lines for a user who has just deployed a service.
 pub(super) fn first_commands(name: &str, application: Option<&Application>) -> Vec<String> {
     let calls = match application {
-        Some(Application::Builtin(builtin)) => builtin::find(builtin).map_or(&[][..], |it| it.first_steps),
+        Some(Application::Builtin(builtin)) => {
+            smr_builtins::find(builtin).map_or(&[][..], |it| it.first_steps)
+        }
         _ => &["COMMAND"],
     };
     let mut lines = Vec::from_iter(calls.iter().map(|command| format!("call {name} {command}")));

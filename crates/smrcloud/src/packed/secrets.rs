@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use smr_cloud::{Home, RecordStore};
+use smr_records::record_store::RecordStore;
+use smr_records::service::Home;
 
 /// Below the user's home: the usual place of services and agents, and the credentials for places and buckets.
 const OF_USER: [&str; 5] = [".local/state/smrcloud", ".ssh", ".aws", ".kube", ".docker"];

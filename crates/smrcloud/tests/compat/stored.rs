@@ -157,7 +157,7 @@ impl Service {
         Service {
             release,
             name,
-            home: smr_cloud::private_temporary().tempdir().expect("a directory"),
+            home: smr_records::privacy::private_temporary().tempdir().expect("a directory"),
             ports: Ports::default(),
         }
     }

@@ -1,5 +1,9 @@
-//! The imports between the top-level modules of a crate, outside its tests. A module with its folder is one
-//! unit. A name that the crate's root re-exports counts for the module that defines it.
+//! The imports between the modules of a crate, outside its tests.
+//!
+//! Only siblings are compared, in every folder, and a module with its folder is one unit. A module and its
+//! own children may name each other: the parent defines what they share, and calls them. But a name that
+//! a parent only imports counts for the module that it comes from, so a re-export hides no circle. A call of
+//! a method names no module, and is not seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,81 +15,73 @@ use syn::{Attribute, ImplItem, Item, UseTree};
 type Name = Vec<String>;
 
 pub(super) struct Imports {
+    /// The top-level modules.
     pub(super) modules: BTreeSet<String>,
-    /// For each pair of an importing and an imported module, the first file and name that connect them.
-    edges: BTreeMap<(String, String), String>,
+    /// For each module and a sibling that it imports, the first file and name that connect them.
+    edges: BTreeMap<(Name, Name), String>,
 }
 
 impl Imports {
     /// Reads the crate whose sources are in `src`.
     pub(super) fn of(src: &Path) -> Imports {
         let root = ["lib.rs", "main.rs"].map(|name| src.join(name)).into_iter().find(|file| file.exists());
-        Imports::read(Reader { src: src.into(), file: root.expect("a root"), ..Reader::default() })
-    }
-
-    /// Reads the modules inside one module of that crate, such as `state/events`.
-    pub(super) fn inside(src: &Path, module: &str) -> Imports {
-        let (src, root) = (src.join(module), module.split('/').map(str::to_owned).collect());
-        Imports::read(Reader { file: src.with_extension("rs"), src, root, ..Reader::default() })
-    }
-
-    fn read(mut reader: Reader) -> Imports {
+        let mut reader = Reader { src: src.into(), file: root.expect("a root"), ..Reader::default() };
         reader.read();
-        let Reader { modules, exported, mentions, .. } = reader;
         let mut edges = BTreeMap::new();
-        for (from, name, file) in mentions {
-            let to = name
-                .first()
-                .map(|first| exported.get(first).filter(|_| !modules.contains(first)).unwrap_or(first));
-            assert!(to.is_none_or(|to| to != "*"), "{} imports all names of the root", file.display());
-            if let Some(to) = to.filter(|to| modules.contains(*to) && **to != from) {
+        for (from, name, file) in &reader.mentions {
+            let sibling =
+                reader.branch(from, reader.scope(from, name), name).filter(|to| to.len() <= from.len());
+            if let Some(to) = sibling {
                 let evidence = || format!("{} names {}", file.display(), name.join("::"));
-                edges.entry((from, to.clone())).or_insert_with(evidence);
+                edges.entry((from[..to.len()].to_vec(), to)).or_insert_with(evidence);
             }
         }
-        Imports { modules, edges }
+        Imports { modules: reader.modules.iter().map(|module| module[0].clone()).collect(), edges }
     }
 
-    /// The imports that are part of a circle.
-    pub(super) fn in_circles(&self) -> Vec<&str> {
-        self.such_that(|from, to| self.reachable(to).contains(from))
+    /// The imports that are part of a circle, by their folder below `src`.
+    pub(super) fn in_circles(&self) -> BTreeMap<String, Vec<&str>> {
+        let mut folders = BTreeMap::<_, Vec<_>>::new();
+        for ((from, to), evidence) in &self.edges {
+            if self.reachable(to).contains(from) {
+                folders.entry(from[..from.len() - 1].join("/")).or_default().push(evidence.as_str());
+            }
+        }
+        folders
     }
 
-    /// The imports that do not point to a later one of `layers`.
+    /// The imports between top-level modules that do not point to a later one of `layers`.
     pub(super) fn against(&self, layers: &[&[&str]]) -> Vec<&str> {
         let layer = |module: &str| layers.iter().position(|layer| layer.contains(&module));
-        self.such_that(|from, to| layer(from) >= layer(to))
+        let is_upward = |from: &Name, to: &Name| from.len() == 1 && layer(&from[0]) >= layer(&to[0]);
+        let upward = self.edges.iter().filter(|((from, to), _)| is_upward(from, to));
+        upward.map(|(_, evidence)| evidence.as_str()).collect()
     }
 
-    fn such_that(&self, is_wanted: impl Fn(&str, &str) -> bool) -> Vec<&str> {
-        let wanted = self.edges.iter().filter(|((from, to), _)| is_wanted(from, to));
-        wanted.map(|(_, evidence)| evidence.as_str()).collect()
-    }
-
-    fn reachable<'a>(&'a self, start: &'a str) -> BTreeSet<&'a str> {
+    fn reachable<'a>(&'a self, start: &'a Name) -> BTreeSet<&'a Name> {
         let (mut found, mut open) = (BTreeSet::new(), vec![start]);
         while let Some(module) = open.pop() {
-            let imported = self.edges.keys().filter(|(from, _)| from == module).map(|(_, to)| to.as_str());
+            let imported = self.edges.keys().filter(|(from, _)| from == module).map(|(_, to)| to);
             open.extend(imported.filter(|to| found.insert(*to)));
         }
         found
     }
 }
 
-/// Follows the `mod` lines of a crate, and notes each path that begins with `crate` or `super`.
+/// Follows the `mod` lines of a crate, and notes each path.
 #[derive(Default)]
 struct Reader {
     src: PathBuf,
     file: PathBuf,
-    /// The module whose parts are compared; empty for the whole crate.
-    root: Name,
-    /// The module that is being read, below the root.
+    /// The module that is being read.
     module: Name,
-    modules: BTreeSet<String>,
-    /// The names that the root imports, each with the first segment of its path.
-    exported: BTreeMap<String, String>,
-    /// A top-level module, a path from the root that it names, and the file.
-    mentions: Vec<(String, Name, PathBuf)>,
+    modules: BTreeSet<Name>,
+    /// The path that a name stands for in a module, because of a `use`.
+    aliases: BTreeMap<(Name, String), Name>,
+    /// The modules with `use super::*`.
+    heirs: BTreeSet<Name>,
+    /// A module, a path that it names, and the file.
+    mentions: Vec<(Name, Name, PathBuf)>,
 }
 
 impl Reader {
@@ -94,21 +90,41 @@ impl Reader {
         self.visit_file(&parsed.unwrap_or_else(|error| panic!("{}: {error}", self.file.display())));
     }
 
-    fn note(&mut self, name: &[String]) {
-        let Some(from) = self.module.first() else { return };
-        let supers = name.iter().take_while(|segment| *segment == "super").count();
-        let absolute = match name {
-            [first, rest @ ..] if first == "crate" && rest.starts_with(&self.root) => {
-                rest[self.root.len()..].to_vec()
-            }
-            _ if supers == 0 || supers > self.module.len() => return,
-            _ => [&self.module[..self.module.len() - supers], &name[supers..]].concat(),
+    /// The module in which a path of the module `from` begins.
+    fn scope(&self, from: &Name, path: &[String]) -> Name {
+        let is_known_in = |at: &Name| match path {
+            [first, ..] if ["self", "super"].contains(&first.as_str()) => true,
+            [first, ..] if self.aliases.contains_key(&(at.clone(), first.clone())) => true,
+            // A variable may have the name of a module.
+            _ => path.len() > 1 && self.modules.contains(&[at, &path[..1]].concat()),
         };
-        self.mentions.push((
-            from.clone(),
-            absolute,
-            self.file.strip_prefix(&self.src).unwrap_or(&self.file).into(),
-        ));
+        let mut at = from.clone();
+        while self.heirs.contains(&at) && !is_known_in(&at) {
+            at.pop();
+        }
+        if is_known_in(&at) { at } else { from.clone() }
+    }
+
+    /// Follows `path` from the module `at` to the first module that does not contain the module `from`.
+    fn branch(&self, from: &Name, mut at: Name, path: &[String]) -> Option<Name> {
+        let (first, rest) = path.split_first()?;
+        match first.as_str() {
+            "crate" => at.clear(),
+            "super" => drop(at.pop()?),
+            "self" => {}
+            _ if self.modules.contains(&[&at, &path[..1]].concat()) => at.push(first.clone()),
+            _ => {
+                // `use jiff::jiff` would lead to itself.
+                let alias = self.aliases.get(&(at.clone(), first.clone())).filter(|it| it[0] != *first)?;
+                return self.branch(from, at, &[alias, rest].concat());
+            }
+        }
+        if from.starts_with(&at) { self.branch(from, at, rest) } else { Some(at) }
+    }
+
+    fn note(&mut self, name: &[String]) {
+        let file = self.file.strip_prefix(&self.src).unwrap_or(&self.file).into();
+        self.mentions.push((self.module.clone(), name.to_vec(), file));
     }
 
     fn note_use(&mut self, before: &[String], tree: &UseTree) {
@@ -123,12 +139,13 @@ impl Reader {
             UseTree::Rename(rename) => (with(&rename.ident), rename.rename.to_string()),
             UseTree::Glob(_) => (with(&"*"), "*".to_owned()),
         };
-        self.note(&name);
-        if self.module.is_empty() {
-            assert!(alias != "*", "{} hides the origin of names behind `*`", self.file.display());
-            let origin = name.into_iter().find(|segment| segment != "crate" && segment != "self");
-            self.exported.extend(origin.map(|origin| (alias, origin)));
+        if name == ["super", "*"] {
+            self.heirs.insert(self.module.clone());
         }
+        let is_child = name[0] == "self" || self.modules.contains(&[&self.module, &name[..1]].concat());
+        assert!(alias != "*" || !is_child, "{} hides the origin of names behind `*`", self.file.display());
+        self.note(&name);
+        self.aliases.insert((self.module.clone(), alias), name);
     }
 
     /// Notes the paths in the arguments of a macro or an attribute, which `syn` does not parse.
@@ -166,7 +183,7 @@ impl Visit<'_> for Reader {
 
     fn visit_item_mod(&mut self, item: &syn::ItemMod) {
         self.module.push(item.ident.to_string());
-        self.modules.insert(self.module[0].clone());
+        self.modules.insert(self.module.clone());
         if item.content.is_some() {
             visit::visit_item_mod(self, item);
         } else {
@@ -237,7 +254,7 @@ fn a_planted_circle_is_found_however_it_is_written() {
         "mod inline { use super::super::super::Thing; }",
     ] {
         let imports = planted(code);
-        assert_eq!(imports.in_circles().len(), 3, "{code}");
+        assert_eq!(imports.in_circles()[""].len(), 3, "{code}");
         let upwards = imports.against(PLANTED_LAYERS);
         assert!(
             matches!(upwards[..], [only] if only.starts_with("low/part.rs names")),
@@ -247,12 +264,22 @@ fn a_planted_circle_is_found_however_it_is_written() {
 }
 
 #[test]
-fn a_circle_inside_a_module_is_found() {
-    let src = tempfile::tempdir().expect("a directory");
-    for (import, count) in [("crate::room::a", 2), ("super::a", 2), ("crate::a", 0), ("super::super::a", 0)] {
-        let code = format!("mod a {{ use super::b; }} mod b {{ use {import}; }}");
-        std::fs::write(src.path().join("room.rs"), code).expect("a file");
-        assert_eq!(Imports::inside(src.path(), "room").in_circles().len(), count, "{import}");
+fn a_circle_in_any_folder_is_found() {
+    for (import, count) in [
+        ("use crate::low::part::a;", 2),
+        ("use super::a;", 2),
+        ("use super::Passed;", 2),
+        ("use crate::low::part; fn f() { part::a::g(); }", 2),
+        ("mod inner { use crate::low::part::Passed; }", 2),
+        ("use super::*; fn f(_: Passed) {}", 2),
+        ("use super::*; fn f(a: Own) { a.g(); }", 0),
+        ("use super::Own;", 0),
+        ("use crate::a;", 0),
+        ("use super::super::a;", 0),
+    ] {
+        let imports =
+            planted(&format!("use a::Passed; struct Own; mod a {{ use super::b; }} mod b {{ {import} }}"));
+        assert_eq!(imports.in_circles().get("low/part").map_or(0, Vec::len), count, "{import}");
     }
 }
 
@@ -265,6 +292,6 @@ fn tests_comments_and_the_own_folder_make_no_circle() {
         "use super::top; use crate::low::Own;",
     ] {
         let imports = planted(code);
-        assert_eq!([imports.in_circles(), imports.against(PLANTED_LAYERS)], [[""; 0]; 2], "{code}");
+        assert!(imports.in_circles().is_empty() && imports.against(PLANTED_LAYERS).is_empty(), "{code}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use smr_client::{Client, Config};
 use smr_crypto::IdentityKey;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::history::{Ask, Op, Record};
 use smr_wire::Descriptor;
 

@@ -7,8 +7,11 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Instant;
 
 use rustix::process::{Pid, Signal, kill_process};
-use smr_cloud::{DeployOptions, Home, Processes, deploy};
+use smr_cloud::deploy;
+use smr_machines::process::Processes;
 use smr_plan::Blueprint;
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
 use smr_wire::Descriptor;
 
 use crate::processes::{DEADLINE, POLL, until_by};
@@ -166,8 +169,10 @@ impl Deployed {
     }
 
     fn described_with(kind: Kind, access: &str) -> Deployed {
-        let deployed =
-            Deployed { home: smr_cloud::private_temporary().tempdir().expect("a directory"), kind };
+        let deployed = Deployed {
+            home: smr_records::privacy::private_temporary().tempdir().expect("a directory"),
+            kind,
+        };
         let text = format!(
             "name = \"kv\"\n{access}[application]\nbuiltin = \"kv\"\n[wish]\nfaults = 1\n{}\n\
              durability = \"{}\"\n[protocol]\nname = \"{}\"\n",

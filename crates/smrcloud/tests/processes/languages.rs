@@ -19,7 +19,10 @@ mod typed;
 
 use rustix::process::Signal;
 use smr_client::{Client, Failure};
-use smr_cloud::{Home, Processes, RecordStore, health};
+use smr_cloud::health;
+use smr_machines::process::Processes;
+use smr_records::record_store::RecordStore;
+use smr_records::service::Home;
 use tokio::task::JoinSet;
 
 use crate::processes::deployed::{MINBFT, PAXOS, PBFT, signal};

@@ -70,7 +70,7 @@ async fn a_supervisor_ends_with_its_service_though_another_command_starts_that_a
 async fn a_copy_of_a_service_that_is_taken_down_leaves_the_service_alone() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let pids = [0, 1, 2].map(|replica| deployed.pid(replica));
-    let copy = smr_cloud::private_temporary().tempdir().expect("a directory");
+    let copy = smr_records::privacy::private_temporary().tempdir().expect("a directory");
     let source = deployed.home.path().join("services");
     let copied = Command::new("cp").arg("-a").arg(source).arg(copy.path()).status().expect("cp runs");
     assert!(copied.success());
@@ -99,7 +99,7 @@ async fn a_copy_of_a_service_that_is_taken_down_leaves_the_service_alone() {
 #[ignore = "starts real replicas; .ci/run runs it"]
 async fn down_ends_a_service_that_was_moved_and_not_the_one_that_came_in_its_place() {
     let deployed = Deployed::up(PAXOS.on_disk());
-    let moved = smr_cloud::private_temporary()
+    let moved = smr_records::privacy::private_temporary()
         .tempdir_in(deployed.home.path().parent().expect("a place"))
         .expect("a directory");
     let old = [0, 1, 2].map(|replica| deployed.pid(replica));

@@ -47,7 +47,7 @@ impl Site {
     fn new(network: &Network, ssh: &str) -> Site {
         let site = Site {
             user: Arc::new(network.host("user")),
-            home: Arc::new(smr_cloud::private_temporary().tempdir().expect("a directory")),
+            home: Arc::new(smr_records::privacy::private_temporary().tempdir().expect("a directory")),
         };
         fs::write(site.home.path().join("ssh.conf"), ssh).expect("a configuration");
         let wrapper = site.home.path().join("ssh");
@@ -236,7 +236,7 @@ async fn drill_a_service_over_three_engines_loses_no_write_and_returns_to_full_s
 
     let spare = Site {
         user: Arc::new(network.host("spare")),
-        home: Arc::new(smr_cloud::private_temporary().tempdir().expect("it")),
+        home: Arc::new(smr_records::privacy::private_temporary().tempdir().expect("it")),
     };
     let description = site.home.path().join("kv.toml");
     let to = description.to_str().expect("text");
@@ -255,7 +255,10 @@ async fn containers_and_processes_of_one_machine_need_no_address() {
     let user = Arc::new(network.host("user"));
     // Takes one of the ports that replica 0 tries first.
     let engine = user.engine(&["--host=tcp://127.0.0.1:17001"]);
-    let site = Site { user, home: Arc::new(smr_cloud::private_temporary().tempdir().expect("a directory")) };
+    let site = Site {
+        user,
+        home: Arc::new(smr_records::privacy::private_temporary().tempdir().expect("a directory")),
+    };
     let address = engine.address();
     let places = format!("\n[[place]]\nname = \"a\"\ndocker = \"{address}\"\n[[place]]\nname = \"b\"\n");
     site.deploy(&places);

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use smr_app::state::Section;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_node::Identity;
 use smr_node::backup::Restored;
 use smr_node::survivor::Survivor;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
+use smr_state::Section;
 use smr_wire::{ReplicaId, Slot};
 
 use crate::processes::clients::Clients;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use smr_client::Client;
-use smr_cloud::restore::Backup;
+use smr_recovery::restore::Backup;
 use smr_wire::Descriptor;
 
 use crate::processes::clients::client;

@@ -88,7 +88,7 @@ async fn a_zone_brings_its_replica_back_while_the_administrators_key_is_away() {
     let up = deployed.run(&["up", &deployed.description(), "--detach"]);
     assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
 
-    let home = smr_cloud::private_temporary().tempdir().expect("a directory");
+    let home = smr_records::privacy::private_temporary().tempdir().expect("a directory");
     let key = zone(home.path(), &["key"]).output().expect("it runs").stdout;
     let key = String::from_utf8(key).expect("text");
     let file = home.path().join("kv.json").display().to_string();

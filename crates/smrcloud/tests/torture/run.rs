@@ -4,7 +4,7 @@ use std::fmt::{Display, Formatter, Result};
 use std::time::{Duration, Instant};
 
 use smr_node::misbehave::Misbehaviour;
-use smr_sim::check::linear::check_kv;
+use smr_sim::check::kv::check_kv;
 use smr_sim::history::{Ask, Op, Record};
 
 use crate::torture::clients::Clients;

@@ -8,11 +8,15 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use smr_cloud::machine::{Reply, Request};
-use smr_cloud::provider::{Launch, ProviderError, Work};
-use smr_cloud::{DeployOptions, Handle, Home, Lifetime, Processes, Provider, RecordStore, deploy, health};
+use smr_cloud::{deploy, health};
+use smr_machines::machine::{Reply, Request};
+use smr_machines::process::Processes;
+use smr_machines::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
 use smr_node::misbehave::Misbehaviour;
 use smr_plan::{Blueprint, ServiceName};
+use smr_records::options::DeployOptions;
+use smr_records::record_store::RecordStore;
+use smr_records::service::Home;
 use smr_wire::Descriptor;
 
 use crate::torture::plan::{Cut, REPLICAS};
@@ -34,8 +38,9 @@ pub(crate) struct Deployed {
 impl Deployed {
     /// Deploys `examples/kv.toml`. The replicas in `liars` are faulty.
     pub(crate) async fn up(liars: &[(usize, Misbehaviour)]) -> Deployed {
-        let home =
-            smr_cloud::private_temporary().tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+        let home = smr_records::privacy::private_temporary()
+            .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
+            .expect("a directory");
         let description = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/kv.toml");
         let plan =
             Command::new(PROGRAM).arg("plan").arg(description).arg("--json").output().expect("it runs");

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::Serialize;
-use smr_app::{CommandOutcome, HostCommand};
+use smr_exec::{CommandOutcome, HostCommand};
 use smr_wire::web::{Identity, Visitor};
 
 use super::ORDERED_MAX;

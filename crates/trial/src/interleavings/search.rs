@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::host::{HostState, without_waiting};
-use smr_app::state::{Chunk, Contents, contents};
-use smr_app::{CommandFault, CommandOutcome, HostCommand, Place, SlotWork, Timer};
+use smr_exec::host::{HostState, without_waiting};
+use smr_exec::{CommandFault, CommandOutcome, HostCommand, SlotWork};
+use smr_state::{Chunk, Contents, Place, Timer, contents};
 use smr_uds::Fault;
 
 use super::anomaly::{self, Anomaly, Entry};

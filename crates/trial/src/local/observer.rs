@@ -2,8 +2,9 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use smr_app::host::{Failed, Measured, Meter};
-use smr_app::{CommandResult, HostCommand, Place};
+use smr_exec::host::{Failed, Measured, Meter};
+use smr_exec::{CommandResult, HostCommand};
+use smr_state::Place;
 use smr_wire::ClientId;
 
 use crate::interleavings::Started;

@@ -4,9 +4,9 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use borsh::BorshSerialize;
-use smr_app::SlotWork;
-use smr_app::host::release::{self, Driven, Rehearsal, Report};
 use smr_crypto::Digest;
+use smr_exec::SlotWork;
+use smr_exec::host::release::{self, Driven, Rehearsal, Report};
 use smr_wire::{Slot, Timestamp};
 
 use crate::local::{LocalReplica, Outcomes, Stall};
@@ -46,9 +46,7 @@ impl Responder {
                 encoded(&release::check_reversed(self.replica.host(), &current, &reversed))
             }
             Request::Rehearse(state) => encoded(&self.rehearse(state)),
-            Request::OnlyReads(command) => {
-                encoded(&Ok(self.replica.host().readable().is_some_and(|host| host.only_reads(&command))))
-            }
+            Request::OnlyReads(command) => encoded(&Ok(self.replica.host().read().fits_snapshot(&command))),
             Request::Migrations => encoded(&Ok(release::migrations(self.replica.host()))),
         }
     }
@@ -67,7 +65,7 @@ impl Responder {
             started: self.replica.take_started(),
             failures: self.replica.take_failures(),
             took_ms: began.elapsed().as_millis(),
-            due: self.replica.host().due(),
+            due: self.replica.host().observe().due(),
         }))
     }
 
@@ -77,7 +75,7 @@ impl Responder {
 
     fn restore(&mut self, slot: Slot, chunks: Vec<Sent>) -> Result<Option<Timestamp>, String> {
         self.replica.restore(slot, self.known.receive(chunks)?)?;
-        Ok(self.replica.host().due())
+        Ok(self.replica.host().observe().due())
     }
 
     fn rehearse(&mut self, state: StateAt) -> Result<Report, String> {

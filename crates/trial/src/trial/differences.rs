@@ -1,6 +1,7 @@
 //! Says in what two executions of one slot differ.
 
-use smr_app::{CommandOutcome, Write};
+use smr_exec::CommandOutcome;
+use smr_state::Write;
 
 use crate::messages::Executed;
 

@@ -1,7 +1,7 @@
 //! The operations that only a fuzzer needs.
 
-use smr_app::host::HostState;
-use smr_app::state::{Chunk, PageReader};
+use smr_exec::host::HostState;
+use smr_state::{Chunk, PageReader};
 use smr_wire::Slot;
 
 use super::{Trial, Tried};

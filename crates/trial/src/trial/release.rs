@@ -1,10 +1,10 @@
-//! Continues a trial with another version of its program, by the [steps](smr_app::host::release) of a
+//! Continues a trial with another version of its program, by the [steps](smr_exec::host::release) of a
 //! service.
 
 use std::io::{Write, stderr};
 
-use smr_app::host::release::{self, Report};
-use smr_app::state::{Chunk, MigrationReport};
+use smr_exec::host::release::{self, Report};
+use smr_state::{Chunk, MigrationReport};
 
 use super::scratch::Spares;
 use super::{GRACE, Trial, Tried};

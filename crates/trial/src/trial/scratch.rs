@@ -1,7 +1,7 @@
 //! The replicas on which a trial looks for lost updates and deadlocks.
 
-use smr_app::SlotWork;
-use smr_app::state::Chunk;
+use smr_exec::SlotWork;
+use smr_state::Chunk;
 
 use crate::error::TrialError;
 use crate::interleavings::{Ran, Schedule, Scratch};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use smr_app::HostCommand;
+use smr_exec::HostCommand;
 use smr_wire::Slot;
 
 use super::{Trial, Tried};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::core::{LockId, Op, Share, Then};
+use crate::executor::shared::stand::{Body, Stand, WAKER, WORK};
 use crate::executor::shared::{Choose, Shared};
-use crate::executor::stand::{Body, Stand, WAKER, WORK};
 use crate::task::{Fault, Panicked, Polled, guarded};
 
 thread_local! {

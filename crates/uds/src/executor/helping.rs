@@ -1,20 +1,12 @@
 //! Lets the thread that delivers results to [tasks that compute elsewhere](crate::compute_elsewhere) poll
 //! them itself. Waking a worker, which then wakes that thread again, costs more than most polls.
 
-use std::cell::{Cell, RefCell};
 use std::ptr;
 use std::sync::Arc;
 
 use super::current;
-use super::shared::Shared;
+use super::shared::woken::{HELPED, WOKEN};
 use super::workers::OwnFirst;
-
-thread_local! {
-    /// Inside [`poll_woken`]: the schedulers of the woken tasks.
-    static WOKEN: RefCell<Option<Vec<Arc<Shared>>>> = const { RefCell::new(None) };
-    /// The one whose tasks this thread wakes or polls. It is only compared.
-    static HELPED: Cell<*const Shared> = const { Cell::new(ptr::null()) };
-}
 
 /// Calls `wake`, and then polls the schedulers of the tasks that it has woken, until none is ready. These
 /// tasks and their sinks must not wait for this thread.
@@ -29,21 +21,6 @@ pub fn poll_woken(wake: impl FnOnce()) {
             (shared, next) = current::step(shared, body, &mut OwnFirst);
         }
     }
-}
-
-pub(super) fn note_woken(shared: &Arc<Shared>) {
-    WOKEN.with_borrow_mut(|woken| {
-        if let Some(woken) = woken.as_mut().filter(|_| !helps(shared)) {
-            HELPED.set(Arc::as_ptr(shared));
-            woken.push(Arc::clone(shared));
-        }
-    });
-}
-
-/// Whether this thread will look for ready tasks of `shared`, so that no worker has to.
-#[inline]
-pub(super) fn helps(shared: &Shared) -> bool {
-    ptr::eq(HELPED.get(), shared)
 }
 
 struct Helping;

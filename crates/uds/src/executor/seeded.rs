@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::executor::shared::Choose;
-use crate::executor::stand::Body;
+use crate::executor::shared::stand::Body;
 use crate::executor::{Scheduler, current};
 
 /// A random order in which tasks are polled.

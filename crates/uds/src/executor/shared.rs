@@ -4,6 +4,10 @@
 //! One mutex protects all of it. A request, the grants that follow from it and the choice of the next task
 //! are one critical section. No code of a task runs inside.
 
+pub(crate) mod away;
+pub(crate) mod stand;
+pub(super) mod woken;
+
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -11,7 +15,7 @@ use crate::config::{BadConfig, Config};
 use crate::core::{Core, Denial, Effect, LockId, Misuse, NotSuspended, Op, Resume, Share, TaskId, Then};
 use crate::executor::gate::{Chores, Gate, Inside};
 use crate::executor::returned::Returned;
-use crate::executor::stand::{Body, Kind, Stand};
+use crate::executor::shared::stand::{Body, Kind, Stand};
 use crate::task::{Fault, WokenBy, Work, guarded};
 
 pub(crate) struct Shared(Gate<State>);
@@ -333,7 +337,7 @@ impl Shared {
 
     /// Releases the mutex.
     fn publish(&self, state: Inside<'_, State>) {
-        if state.count() == 0 || !super::helping::helps(self) {
+        if state.count() == 0 || !woken::helps(self) {
             self.0.leave(state);
         }
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
+use crate::executor::shared::stand::Body;
 use crate::executor::shared::{Choose, Shared};
-use crate::executor::stand::Body;
 use crate::executor::{Scheduler, current};
 
 /// How often an idle thread looks for work before it sleeps, about 5 us. Waking a sleeper takes longer than

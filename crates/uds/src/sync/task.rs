@@ -7,8 +7,8 @@ use std::task::{Context, Waker};
 
 use super::request::request;
 use crate::core::Op;
-use crate::executor::away::Away;
 use crate::executor::current;
+use crate::executor::shared::away::Away;
 use crate::task::{Fault, Job, TaskEnd};
 
 /// Creates a task. It may compute at once. Its place is behind its creator and the creator's earlier
@@ -68,7 +68,10 @@ pub async fn compute_elsewhere<F: Future>(computation: F) -> F::Output {
     const INSIDE: &str = "a task computes elsewhere; see Scheduler::admit";
     let mut computation = pin!(computation);
     poll_fn(|_| {
-        let away = current::with(|current| Away::of(current.expect(INSIDE)));
+        let away = current::with(|current| {
+            let current = current.expect(INSIDE);
+            Away::of(&current.shared, current.stand.task)
+        });
         let polled = computation.as_mut().poll(&mut Context::from_waker(&Waker::from(Arc::clone(&away))));
         if polled.is_pending() {
             current::with(|current| current.expect(INSIDE).stand.leave(away));

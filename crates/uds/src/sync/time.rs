@@ -3,7 +3,7 @@
 use super::request::request;
 use crate::core::Op;
 use crate::executor::current;
-use crate::executor::stand::Times;
+use crate::executor::shared::stand::Times;
 
 /// Sets the agreed time at which the current task runs, in any unit. Each of its waits on a
 /// [`Condvar`](crate::Condvar) ends at `until`, once a task calls [`wake_due`] at that time or later;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::table::number;
+use super::numbers::number;
 
 /// The result of a round. A peer's program prints it as JSON.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::table::number;
+use super::numbers::number;
 
 const WIDTH: usize = 720;
 const LINE: usize = 18;

@@ -1,6 +1,6 @@
 //! The page of settings and fixed limits. Its text names the constant of each fixed limit.
 
-use smr_app::host::timers::TIMER_COMMAND_BYTES_MAX;
+use smr_state::TIMER_COMMAND_BYTES_MAX;
 
 use super::constants::{Amount, Unit};
 use super::markdown::table;

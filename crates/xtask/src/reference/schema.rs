@@ -28,7 +28,7 @@ pub(super) fn file() -> Result<String, Trouble> {
 
 pub(super) fn schema() -> Result<Value, Trouble> {
     let names = [
-        ("builtins", Value::from_iter(smr_app::builtin::registry().iter().map(|builtin| builtin.name))),
+        ("builtins", Value::from_iter(smr_builtins::registry().iter().map(|builtin| builtin.name))),
         ("protocols", Value::from_iter(PROTOCOLS.iter().map(|protocol| protocol.profile().name))),
         ("presets", Value::from_iter(preset_names())),
     ];

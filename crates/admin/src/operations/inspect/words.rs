@@ -1,6 +1,6 @@
 //! An inspection as text. Each item takes one line, whatever its bytes are.
 
-use smr_cloud::inspect::{Inspection, Listing, Shown};
+use smr_recovery::inspect::{Inspection, Listing, Shown};
 use smr_text::time::span;
 use smr_text::untrusted::for_terminal;
 

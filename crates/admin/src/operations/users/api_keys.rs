@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::users::UserChange;
 use smr_crypto::PublicKey;
 use smr_offer_state::{Answer, Role};
+use smr_records::users::UserChange;
 use smr_replica::web::ApiKey;
 use smr_text::words::{enumeration, quoted};
 

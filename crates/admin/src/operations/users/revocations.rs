@@ -2,9 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use smr_cloud::Record;
-use smr_cloud::users::UserChange;
 use smr_offer_state::{Answer, Role};
+use smr_records::record::Record;
+use smr_records::users::UserChange;
 use smr_text::words::quoted;
 use smr_wire::ClientId;
 use smr_wire::web::Identity;

@@ -1,88 +1,15 @@
-use super::*;
-use crate::state::service::tests::blueprint;
 use smr_crypto::Digest;
+use smr_fixtures::{blueprint, node_status};
 use smr_node::operator::NodePhase;
 use smr_node::trusted::{BackingName, CoreStatus, Precautions};
 use smr_node::{Cause, ExitReport, Stall};
 use smr_plan::Durability;
-use smr_replica::programs::Programs;
-use smr_replica::{AgreedSettings, Rights};
-use smr_wire::{Descriptor, Epoch, ServiceId, View};
-use std::collections::BTreeMap;
+use smr_wire::{Descriptor, Epoch, ServiceId};
+
+use super::*;
 
 pub(crate) fn up(replica: u16) -> ReplicaHealth {
-    let status = NodeStatus {
-        core: None,
-        core_stall: None,
-        consumers: Vec::new(),
-        cpu_us: 0,
-        family_cpu_us: 0,
-        clock: None,
-        service: ServiceId(Digest::default()),
-        name: "kv".to_owned(),
-        replica: ReplicaId(replica),
-        replicas: 4,
-        faults: 1,
-        pid: 1,
-        address: "x:1".to_owned(),
-        uptime_ms: 1,
-        phase: NodePhase::Ready,
-        version: smr_replica::FORMAT,
-        program: None,
-        programs: Programs::default(),
-        unreleased: false,
-        epoch: Epoch(1),
-        configuration: ConfigurationNumber(0),
-        votes: true,
-        incarnation: smr_crypto::PublicKey([0; 32]),
-        forgot: false,
-        sealed: None,
-        not_restarted: None,
-        members: Vec::new(),
-        administrator: None,
-        protocol: "pbft".to_owned(),
-        not_reconfigured: None,
-        reshares: false,
-        finished: None,
-        view: View(0),
-        primary: ReplicaId(0),
-        decided: Slot(9),
-        executed: Slot(9),
-        stable: Slot(0),
-        digest: Digest::default(),
-        waiting: 0,
-        sessions: 0,
-        state_bytes: None,
-        admitted_commands: 0,
-        reads_at_rest: 0,
-        memory: None,
-        clients: 0,
-        share: true,
-        old_shares: smr_replica::OldShares::Erased,
-        accused: BTreeSet::new(),
-        checkpoints: None,
-        certified: true,
-        ceremony: String::new(),
-        healing: None,
-        heals: 0,
-        replay_differs: None,
-        fetched: None,
-        halted: None,
-        settings: BTreeMap::new(),
-        agreed: AgreedSettings::default(),
-        scheduling: None,
-        atomic: false,
-        recent_slots: smr_node::slot_times::RecentSlots::default(),
-        rights: Rights::default(),
-        program_faults: Vec::new(),
-        endless: 0,
-        vitals: smr_replica::vitals::Vitals::default(),
-        commands: Default::default(),
-        tuned: Vec::new(),
-        counters: BTreeMap::new(),
-        peers: Vec::new(),
-    };
-    let state = ReplicaState::Up { status: Box::new(status) };
+    let state = ReplicaState::Up { status: Box::new(node_status(replica)) };
     ReplicaHealth { address: Some("x:1".to_owned()), ..ReplicaHealth::new(ReplicaId(replica), state) }
 }
 

@@ -2,12 +2,12 @@
 
 use smr_plan::Hazard;
 use smr_plan::wishes::BILLION;
+use smr_records::observations::{Day, PERIOD_DAYS};
 use smr_text::time::span;
 use smr_text::units::{DAY_MS, Kind, SECOND_MS};
 use smr_text::words::percent;
 
 use super::{APPLY, Amount, Evidence, Finding, Remedy, with_room};
-use crate::state::observations::{Day, PERIOD_DAYS};
 
 const PERIOD_MS: u64 = PERIOD_DAYS as u64 * DAY_MS;
 

@@ -1,3 +1,4 @@
+use smr_fixtures::{NOON, blueprint};
 use smr_text::units::{DAY_MS, HOUR_MS, MINUTE_MS};
 use smr_wire::Slot;
 
@@ -7,8 +8,6 @@ use crate::inventory::diagnosis::tests::{four_with, gone};
 use crate::inventory::links::tests::without;
 use crate::inventory::problem::Watch;
 use crate::inventory::replica_health::ReplicaHealth;
-use crate::state::backups::tests::NOON;
-use crate::state::service::tests::blueprint;
 
 /// A healthy service with f = 1, of which nothing is measured yet.
 struct Case {

@@ -1,3 +1,5 @@
+use smr_fixtures::blueprint;
+use smr_records::record::Record;
 use smr_wire::Slot;
 use smr_wire::delivery::StreamStatus;
 
@@ -5,8 +7,6 @@ use super::*;
 use crate::inventory::diagnosis::Diagnosis;
 use crate::inventory::diagnosis::tests::{four_with, gone};
 use crate::inventory::problem::{Verdict, Watch};
-use crate::state::record::Record;
-use crate::state::service::tests::blueprint;
 
 /// Four replicas, of which the first `count` show this risk.
 pub(crate) fn showing(kind: RiskKind, count: usize) -> Vec<ReplicaHealth> {

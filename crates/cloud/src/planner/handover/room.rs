@@ -1,12 +1,12 @@
 //! Whether a successor can run beside its leaver.
 
+use smr_machines::machine::Seen;
 use smr_node::Cause;
+use smr_records::endpoints::{is_local, port_for};
+use smr_records::record::handover::{Handover, Successor};
 use smr_wire::ReplicaId;
 
 use crate::planner::round::Round;
-use crate::provider::machine::Seen;
-use crate::state::endpoints::{is_local, port_for};
-use crate::state::handover::{Handover, Successor};
 
 /// A store takes about so many times its state: two snapshots, their replaced chunks, and the next one.
 const STORE_FACTOR: u64 = 3;

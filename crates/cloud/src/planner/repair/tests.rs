@@ -1,8 +1,14 @@
 use smr_crypto::dkg::DecryptionKey;
 use smr_crypto::{Digest, IdentityKey, PublicKey};
+use smr_fixtures::blueprint;
+use smr_machines::machine::{Seen, Store};
+use smr_machines::{Handle, Spot};
 use smr_node::Public;
 use smr_node::serve::PublicFile;
 use smr_plan::Blueprint;
+use smr_records::Wanted;
+use smr_records::record::handover::Handover;
+use smr_records::record::{Record, ReplicaRecord};
 use smr_wire::{ConfigurationNumber, ServiceId};
 
 use super::*;
@@ -13,13 +19,6 @@ use crate::inventory::problem::{NewIncarnation, Watch};
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::planner::step::Outcome;
 use crate::planner::{Goal, Now, Planner};
-use crate::provider::Handle;
-use crate::provider::Spot;
-use crate::provider::machine::{Seen, Store};
-use crate::state::Wanted;
-use crate::state::handover::Handover;
-use crate::state::record::{Record, ReplicaRecord};
-use crate::state::service::tests::blueprint;
 
 struct Facts {
     record: Record,
@@ -85,7 +84,7 @@ struct Supervisor {
 
 impl Supervisor {
     fn new() -> Supervisor {
-        let handle = crate::provider::process::no_process();
+        let handle = smr_machines::process::no_process();
         let replica = ReplicaRecord { public: Some(public(0)), restarts: 1, ..ReplicaRecord::new(handle) };
         Supervisor { planner: Planner::new(Goal::Supervise), replicas: vec![replica; 4], steps: Vec::new() }
     }
@@ -325,7 +324,7 @@ fn a_replica_in_memory_comes_back_as_long_as_enough_others_have_the_state() {
 
 #[test]
 fn the_supervisor_tries_to_erase_an_abandoned_replica_after_each_pause() {
-    let place = crate::planner::drain::tests::at_places(blueprint("kv", 1), "abc").places.remove(0);
+    let place = smr_fixtures::at_places(blueprint("kv", 1), "abc").places.remove(0);
     let (service, replica) = (blueprint("kv", 1).name, ReplicaId(2));
     let handle = Spot { place, service, replica, is_interim: false, before: None, port: None }.unfinished();
     let away = handle.agent().unwrap().clone();

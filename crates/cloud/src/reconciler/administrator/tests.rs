@@ -1,24 +1,25 @@
-use super::*;
-use crate::planner::drain::tests::at_places;
-use crate::planner::news::Progress;
-use crate::planner::wish::Wish;
-use crate::planner::{Goal, Planner};
-use crate::provider::machine::{Location, Reply, Seen};
-use crate::provider::process::Processes;
-use crate::provider::process::tests::process_in;
-use crate::provider::{Launch, Spot, Work};
-use crate::reconciler::Reconciler;
-use crate::state::builds::Builds;
-use crate::state::record::ReplicaRecord;
-use crate::state::service::Home;
-use crate::state::service::tests::blueprint;
-use smr_crypto::PublicKey;
-use smr_crypto::dkg::DecryptionKey;
-use smr_node::Public;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use smr_crypto::PublicKey;
+use smr_crypto::dkg::DecryptionKey;
+use smr_fixtures::{at_places, blueprint};
+use smr_machines::machine::{Location, Reply, Seen};
+use smr_machines::process::Processes;
+use smr_machines::{Launch, Spot, Work};
+use smr_node::Public;
+use smr_records::builds::Builds;
+use smr_records::record::ReplicaRecord;
+use smr_records::service::Home;
+
+use super::*;
+use crate::inventory::collection::tests::process_in;
+use crate::planner::news::Progress;
+use crate::planner::wish::Wish;
+use crate::planner::{Goal, Planner};
+use crate::reconciler::Reconciler;
 
 /// A provider with at most one simulated process.
 #[derive(Default)]

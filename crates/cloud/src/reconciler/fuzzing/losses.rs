@@ -6,12 +6,11 @@ use smr_app_fuzz::{Finding, Kind, Report, Warning, WarningKind};
 use smr_crypto::Digest;
 use smr_node::program::digest;
 use smr_pack::Pack;
-
-use crate::state::error::DeployError;
-use crate::state::options::Consent;
-use crate::state::programs::Programs;
-use crate::state::record_store::RecordStore;
-use crate::state::service::ServiceDir;
+use smr_records::error::DeployError;
+use smr_records::options::Consent;
+use smr_records::programs::Programs;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 
 /// Whether it is a loss of data that its script has shown again.
 pub(super) fn is_reproduced(finding: &Finding) -> bool {
@@ -63,11 +62,12 @@ fn code(program: &Path) -> Option<Digest> {
 
 #[cfg(test)]
 mod tests {
+    use smr_fixtures::blueprint;
+    use smr_records::builds::{Builds, Runs};
+    use smr_records::record::Record;
+    use smr_records::service::Home;
+
     use super::*;
-    use crate::state::builds::{Builds, Runs};
-    use crate::state::record::Record;
-    use crate::state::service::Home;
-    use crate::state::service::tests::blueprint;
 
     fn finding(kind: Kind, repeats: bool) -> Finding {
         let text = String::new;

@@ -11,11 +11,10 @@
 
 use std::collections::BTreeSet;
 
-use smr_app::host::release::UnknownField;
+use smr_exec::host::release::UnknownField;
+use smr_machines::rehearsal::Found;
+use smr_records::options::ACCEPT_DATA_LOSS;
 use smr_text::untrusted::one_line;
-
-use crate::provider::rehearsal::Found;
-use crate::state::options::ACCEPT_DATA_LOSS;
 
 /// Most losses that a refusal names, and most names in one of them.
 const SHOWN_MAX: usize = 5;

@@ -1,14 +1,14 @@
 //! The orders that the report of a rehearsal calls for.
 
-use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
-use smr_app::state::{MigrationKind, MigrationReport};
+use smr_exec::host::timers::{TimerAction, TimerChange, TimerSelection};
+use smr_records::record::Record;
+use smr_state::{MigrationKind, MigrationReport};
 use smr_text::untrusted::one_line;
 
 use crate::planner::news::Progress;
 use crate::reconciler::administrator::Administrator;
 use crate::reconciler::reversal::is_reversed;
 use crate::reconciler::timers::{order, submit};
-use crate::state::record::Record;
 
 impl Administrator<'_> {
     /// Conversions get the time of the last slot with a task, which is old in an idle service.

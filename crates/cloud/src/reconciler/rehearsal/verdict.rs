@@ -1,10 +1,9 @@
 //! Decides whether a release continues although its rehearsal has failed.
 
-use smr_app::host::release::Report;
+use smr_exec::host::release::Report;
+use smr_machines::rehearsal::Rehearsal;
+use smr_records::options::{Consent, DeployOptions};
 use smr_text::untrusted::one_line;
-
-use crate::provider::rehearsal::Rehearsal;
-use crate::state::options::{Consent, DeployOptions};
 
 /// The result under the flags of the operator, and the failure that `--replace-program` has overruled.
 pub(super) fn of(rehearsal: Rehearsal, options: &DeployOptions) -> (Rehearsal, Option<String>) {
@@ -38,8 +37,9 @@ fn objection(report: &Report, consent: Consent) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use smr_machines::rehearsal::Found;
+
     use super::*;
-    use crate::provider::rehearsal::Found;
 
     fn passes(rehearsal: &Rehearsal, flag: fn(&mut DeployOptions)) -> bool {
         let mut options = DeployOptions::new("".into(), "".into());

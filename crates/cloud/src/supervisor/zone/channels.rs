@@ -4,8 +4,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use smr_crypto::IdentityKey;
+use smr_machines::agent::{self, AgentError};
+use smr_machines::machine::Seen;
 use smr_node::operator::{Client, OperatorError};
 use smr_node::{Public, clock};
+use smr_records::Wanted;
+use smr_records::error::DeployError;
+use smr_records::record::Record;
 use smr_wire::ReplicaId;
 use tokio::time::{Instant, sleep};
 
@@ -17,12 +22,7 @@ use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::inventory::{Detail, Inventory};
 use crate::planner::Now;
 use crate::planner::step::{Action, Outcome, Step};
-use crate::provider::agent::{self, AgentError};
-use crate::provider::machine::Seen;
 use crate::reconciler::Executor;
-use crate::state::Wanted;
-use crate::state::error::DeployError;
-use crate::state::record::Record;
 use crate::supervisor::ASK_TIMEOUT;
 
 pub(super) struct Channels {

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
+use smr_machines::{Handle, Provider};
 use smr_node::Public;
 use smr_plan::{Application, Blueprint, ZoneName};
+use smr_records::error::DeployError;
+use smr_records::record::Record;
+use smr_records::service::ServiceDir;
 use smr_replica::ZoneGrant;
 use smr_wire::{ReplicaId, ServiceId, Timestamp};
 
 use super::ZoneError;
 use super::known::Known;
-use crate::provider::{Handle, Provider};
-use crate::state::error::DeployError;
-use crate::state::record::Record;
-use crate::state::service::ServiceDir;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ZoneFile {

@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use smr_machines::Handle;
+use smr_machines::process::no_process;
 use smr_node::Public;
 use smr_os::files::{FileError, Secrecy, read_json, write_atomically};
 use smr_plan::Blueprint;
+use smr_records::record::{Record, ReplicaRecord};
+use smr_records::record_store::{Lock, RecordStore};
+use smr_records::service::ServiceError;
 use smr_wire::{ReplicaId, ServiceId};
-
-use crate::provider::Handle;
-use crate::provider::process::no_process;
-use crate::state::record::{Record, ReplicaRecord};
-use crate::state::record_store::{Lock, RecordStore};
-use crate::state::service::ServiceError;
 
 const BYTES_MAX: usize = 1 << 20;
 

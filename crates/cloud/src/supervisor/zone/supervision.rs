@@ -3,6 +3,8 @@
 use std::fs::File;
 
 use smr_node::{clock, running};
+use smr_records::record::Record;
+use smr_records::service::Home;
 use smr_wire::Timestamp;
 
 use super::channels::Channels;
@@ -13,8 +15,6 @@ use crate::inventory::Inventory;
 use crate::planner::news::News;
 use crate::planner::{Goal, Planner};
 use crate::reconciler::{Observer, Reconciler};
-use crate::state::record::Record;
-use crate::state::service::Home;
 use crate::supervisor::{Event, Events};
 
 pub struct ZoneSupervision {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::restore::certified;
 use smr_replica::system::SystemState;
 use smr_replica::{Genesis, Snapshot};
+use smr_state::Chunk;
 use smr_wire::ReplicaId;
 
 use crate::dir::administrator;

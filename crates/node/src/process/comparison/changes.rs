@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
-use smr_app::CommandOutcome;
-use smr_app::declared::{MARK, decode};
 use smr_crypto::Digest;
+use smr_exec::CommandOutcome;
+use smr_exec::declared::{MARK, decode};
 use smr_text::untrusted::for_terminal;
 use smr_wire::Slot;
 
@@ -203,7 +203,7 @@ fn shown(bytes: &[u8], from: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use smr_app::CommandFault;
+    use smr_exec::CommandFault;
 
     use super::*;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::release::driver::Driver;
-use smr_app::host::release::first_to_reverse;
-use smr_app::state::Chunk;
-use smr_app::{HostEvent, SlotRules, SlotWork, Strategy};
+use smr_exec::host::release::driver::Driver;
+use smr_exec::host::release::first_to_reverse;
+use smr_exec::{HostEvent, SlotResult, SlotRules, SlotWork, Strategy};
 use smr_replica::{Genesis, Scheduling};
+use smr_state::Chunk;
 use smr_wire::Slot;
 
 use super::Failure;
@@ -110,7 +110,7 @@ impl Player {
             if self.filler.is_some() && host.scheduler().is_starving() {
                 return Some(Stall::Starves);
             }
-            let converted = host.migration_progress().batches;
+            let converted = host.observe().migration_progress().batches;
             if converted > batches {
                 (since, batches) = (Instant::now(), converted);
             }
@@ -137,9 +137,7 @@ impl Player {
     fn note(&mut self, event: &HostEvent) -> Result<(), Failure> {
         (self.outstanding, self.timeout) = (self.outstanding - 1, SLOT_TIMEOUT);
         match event {
-            HostEvent::Executed { slot, outcomes, late, .. } => {
-                // It would keep the pages that later slots replace.
-                drop(self.driver.host().take_end(*slot));
+            HostEvent::Executed(SlotResult { slot, outcomes, late, .. }) => {
                 let own =
                     (0..).zip(outcomes).filter_map(|(position, it)| Some(((*slot, position), it.as_ref()?)));
                 for (place, outcome) in own.chain(
@@ -151,7 +149,14 @@ impl Player {
             }
             HostEvent::Restored { slot, result: Err(why) } => {
                 let unreadable = || format!("it cannot read the state after slot {slot}: {why}");
-                Err(self.driver.host().migration_progress().failure.unwrap_or_else(unreadable).into())
+                Err(self
+                    .driver
+                    .host()
+                    .observe()
+                    .migration_progress()
+                    .failure
+                    .unwrap_or_else(unreadable)
+                    .into())
             }
             HostEvent::CheckpointFailed { slot, why } => Err(format!("after slot {slot}: {why}").into()),
             HostEvent::Restored { .. } | HostEvent::Checkpointed { .. } => Ok(()),
@@ -160,7 +165,7 @@ impl Player {
 
     fn overdue(&self) -> Failure {
         let timeout = self.timeout;
-        Failure::from(match self.driver.host().computing().first() {
+        Failure::from(match self.driver.host().observe().computing().first() {
             Some(command) => format!(
                 "`{}` in slot {} ends its process, or takes more than {timeout:?}",
                 command.word, command.place.slot

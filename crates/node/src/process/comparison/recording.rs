@@ -7,15 +7,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::HostState;
-use smr_app::state::Chunk;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Record, Written};
 use smr_crypto::Verifier;
+use smr_exec::host::HostState;
 use smr_replica::programs::{Right, Running};
 use smr_replica::{
     Configuration, Effect, Event, Found, Genesis, Input, Offline, Replica, Scheduling, Snapshot,
 };
+use smr_state::Chunk;
 use smr_wire::{ReplicaId, Slot};
 
 use super::Failure;

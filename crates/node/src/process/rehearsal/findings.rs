@@ -5,7 +5,7 @@ use std::fmt;
 use std::io::{Write, stdout};
 
 use serde::{Deserialize, Serialize};
-use smr_app::state::{Chunk, PageReader, Section, State, is_differing, is_index, is_of_import};
+use smr_state::{Chunk, PageReader, Section, State, is_differing, is_index, is_of_import};
 use smr_text::untrusted::one_line;
 
 const MIGRATES: &str = "smrcloud: migrates";

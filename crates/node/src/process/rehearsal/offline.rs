@@ -3,8 +3,8 @@
 use std::num::NonZeroUsize;
 use std::thread::available_parallelism;
 
-use smr_app::HostConfig;
-use smr_app::host::release::driver::{Driver, Inbox};
+use smr_exec::HostConfig;
+use smr_exec::host::release::driver::{Driver, Inbox};
 
 use crate::run::applications::Applications;
 

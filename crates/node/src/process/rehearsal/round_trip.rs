@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use smr_app::state::{Chunk, PageReader, entry_name, is_differing, is_index};
+use smr_state::{Chunk, PageReader, entry_name, is_differing, is_index};
 
 /// Encoded keys with their values, sorted.
 type Rows<'a> = Vec<(&'a [u8], &'a [u8])>;

@@ -8,8 +8,8 @@ use std::process::{ExitCode, exit};
 use std::{env, thread};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::release::{self, Driven};
-use smr_app::state::MigrationReport;
+use smr_exec::host::release::{self, Driven};
+use smr_state::MigrationReport;
 
 use super::tried::{Task, Tried};
 use crate::dir::program;

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::release::driver::Driver;
-use smr_app::host::release::{Driven, Rehearsal};
-use smr_app::host::swap;
-use smr_app::state::Chunk;
-use smr_app::{AnyHost, HostEvent};
 use smr_crypto::Digest;
+use smr_exec::host::release::driver::Driver;
+use smr_exec::host::release::{Driven, Rehearsal};
+use smr_exec::host::swap;
+use smr_exec::{AnyHost, HostEvent};
 use smr_replica::scheduling::Scheduling;
+use smr_state::Chunk;
 use smr_wire::{Slot, Timestamp};
 
 use super::offline::drive;
@@ -101,7 +101,7 @@ impl Driven for Tried {
 
     fn event(&mut self) -> Result<Option<HostEvent>, String> {
         let starves = |host: &dyn AnyHost| {
-            self.progress.on_converted(host.migration_progress().rows);
+            self.progress.on_converted(host.observe().migration_progress().rows);
             host.scheduler().is_starving().then_some(())
         };
         Ok(self.driver.wait(LOOK, starves).ok())

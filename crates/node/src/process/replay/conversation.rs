@@ -12,9 +12,9 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::net::UnixStream;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_crypto::Digest;
 use smr_replica::Snapshot;
+use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_wire::{Slot, Timestamp};
 
 /// The argument after the directory, in the place of a replica and its keys.

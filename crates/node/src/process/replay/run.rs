@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use smr_app::host::release::driver::Driver;
-use smr_app::host::swap::{Roots, swappable};
-use smr_app::state::Chunk;
 use smr_crypto::Digest;
+use smr_exec::host::release::driver::Driver;
+use smr_exec::host::swap::Roots;
 use smr_replica::effect::WhichHost;
 use smr_replica::staging::Process;
 use smr_replica::swap::{Standby, StandbyReport, SwapEffect};
 use smr_replica::{Configuration, Effect, Event, Genesis, Input, Offline, Replica, Snapshot};
+use smr_state::Chunk;
 use smr_wire::Slot;
 
-use super::stream::Feed;
+use super::feed::Feed;
 use super::{Differs, Endless, Failure, host_config};
 use crate::clock::clock;
 use crate::dir::delivered;
@@ -89,7 +89,7 @@ impl<'a> Run<'a> {
         let ending = self.execute(answered);
         // The thread of an endless command cannot be joined.
         if !matches!(ending, Ok(Ending::State(..))) {
-            self.driver.host().kill_process();
+            self.driver.host().process().iter().for_each(|process| process.kill());
             std::mem::forget(self);
         }
         ending
@@ -123,7 +123,7 @@ impl<'a> Run<'a> {
         let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
         let (timeout, began, mut before) = (TIMEOUT.max(3 * self.look), Instant::now(), Vec::new());
         let event = self.driver.wait(self.look, |host| {
-            let computing = host.computing();
+            let computing = host.observe().computing();
             let endless =
                 computing.iter().filter(|it| unanswered.contains(&it.block) && before.contains(&it.place));
             if let Some(command) = endless.min() {
@@ -132,7 +132,7 @@ impl<'a> Run<'a> {
             before = computing.into_iter().map(|command| command.place).collect();
             (began.elapsed() >= timeout).then_some(Stall::Timeout(timeout))
         })?;
-        Ok(event_of(event).with_end(self.driver.host()))
+        Ok(event_of(event))
     }
 
     /// The slot that has to end next, if the replica can continue.
@@ -188,7 +188,7 @@ impl<'a> Run<'a> {
             SwapEffect::Switch { chunks, .. } => self.report = Some(self.switch(chunks)?),
             SwapEffect::TakeOver(slot) => {
                 let NextProgram { host, applications, .. } = self.next.take().expect("it has switched");
-                swappable(&*host)?.continue_after(slot);
+                host.swap().continue_after(slot);
                 self.driver.replace_host(host)?;
                 self.applications = applications;
             }
@@ -221,7 +221,7 @@ impl<'a> Run<'a> {
         let (sender, roots) = channel();
         match chunks {
             Some(chunks) => sender.send(Ok(Roots::read(&chunks)?))?,
-            None => swappable(self.driver.host())?.export(sender),
+            None => self.driver.host().swap().export(sender),
         }
         let state = next.transition.take_over(roots.recv()??, &|_, _| Ok(()))?;
         Ok(Event::Standby { turn, report: StandbyReport::Switched { program, state } })

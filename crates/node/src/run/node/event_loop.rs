@@ -219,8 +219,8 @@ impl EventLoop {
                 self.replica.set_archived(self.tail.is_leased());
                 self.execution.tick_threads(now);
                 self.readers.tick(self.execution.host(), self.replica.config(), now);
-                self.timer_delay.look(now, clock(), self.execution.host().timers().due);
-                self.execution_wait.look(now, self.execution.host().computing().len());
+                self.timer_delay.look(now, clock(), self.execution.host().observe().timers().due);
+                self.execution_wait.look(now, self.execution.host().observe().computing().len());
             }
             self.step(Event::Timer(timer));
         }
@@ -309,14 +309,15 @@ impl EventLoop {
             core_silent: self.silence.lasts(Instant::now()),
             forgot: self.unnamed.is_some(),
             endless: self.execution.endless() + self.readers.endless(),
-            is_atomic: self.execution.host().is_atomic(),
+            is_atomic: self.execution.host().observe().is_atomic(),
             is_dumped: self.is_dumped,
             recent_slots: self.execution.recent_slots(),
             consumers: self
                 .execution
                 .host()
+                .observe()
                 .containers()
-                .map(smr_app::state::State::consumers)
+                .map(smr_state::State::consumers)
                 .unwrap_or_default(),
             vitals,
         }
@@ -343,12 +344,13 @@ impl EventLoop {
             stalls: self.stalls.report(now),
             fetch_failures: self.key_fetches.failures(&web),
             web,
-            timers: self.execution.host().timers().into(),
+            timers: self.execution.host().observe().timers().into(),
             streams: self
                 .execution
                 .host()
+                .observe()
                 .containers()
-                .map(smr_app::state::State::streams)
+                .map(smr_state::State::streams)
                 .unwrap_or_default(),
             ..own
         }
@@ -408,7 +410,7 @@ impl EventLoop {
                 self.count_reads(outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).count());
                 Event::SnapshotRead(outcomes)
             }
-            other => other.with_end(self.execution.host()),
+            other => other,
         };
         let event = self.execution.note(event);
         if let Event::Attested(_) | Event::Dealt(_) = &event {
@@ -543,7 +545,7 @@ impl EventLoop {
                 }
             }
             Effect::Read { slot, requests, commands } => {
-                let answers = self.execution.host().read_at_rest(slot, &commands);
+                let answers = self.execution.host().read().at_rest(slot, &commands);
                 self.count_reads(answers.len());
                 self.runtime.sources.results.put(Event::Read { slot, requests, answers });
             }
@@ -556,7 +558,7 @@ impl EventLoop {
             }
             Effect::Archive(ended) => self.tail.push(*ended),
             Effect::Measure => {
-                self.runtime.sources.results.put(Event::Growth(self.execution.host().growth()));
+                self.runtime.sources.results.put(Event::Growth(self.execution.host().observe().growth()));
             }
             Effect::Sign { statement, digest, share } => {
                 let runtime = self.runtime.clone();

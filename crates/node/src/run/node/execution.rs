@@ -6,21 +6,21 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::state::Chunk;
-use smr_app::{AnyHost, SlotWork, Strategy};
 use smr_crypto::Digest;
+use smr_exec::{AnyHost, SlotWork, Strategy};
 use smr_replica::effect::WhichHost;
 use smr_replica::programs::OtherProgram;
 use smr_replica::swap::SwapEffect;
 use smr_replica::system::SystemState;
 use smr_replica::{Event, Scheduling};
+use smr_state::Chunk;
 use smr_uds::Workers;
 use smr_wire::{ConfigurationNumber, Slot};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use super::StartError;
-use super::hosts::{Hosted, Outlet};
+use super::hosts::{Hosted, IN_HOST_MAX, Outlet};
 use super::retired::Retired;
 use super::standby::{Current, Preparation};
 use super::system_commands::{Care, Looker, Needs};
@@ -36,13 +36,6 @@ use crate::runtime::Runtime;
 /// replies of each slot may take `slot_reply_bytes_max`. A replica that restarts or catches up has many slots
 /// to execute.
 const AHEAD_MAX: u32 = 16;
-
-/// The limit while the application starves, because the command that it waits for may be in any of the next
-/// slots.
-const IN_HOST_MAX: u32 = 512;
-
-/// Size of the queue of the host, with room for the operations that it adds itself.
-pub(super) const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
 #[expect(clippy::large_enum_variant, reason = "nearly all values are slots")]
 pub(super) enum HostWork {
@@ -159,8 +152,8 @@ impl Execution {
         if self.in_host == 0 || !self.watchdog.takes_turn(now) {
             return None;
         }
-        let computing = self.hosted.host.computing();
-        self.runtime.metrics.commands.sample(computing.len(), self.hosted.host.contention());
+        let computing = self.hosted.host.observe().computing();
+        self.runtime.metrics.commands.sample(computing.len(), self.hosted.host.observe().contention());
         self.watchdog.look(&*self.hosted.host, &computing, &self.retired, system)
     }
 
@@ -254,7 +247,7 @@ impl Execution {
     fn take_over(&mut self, slot: Slot) -> io::Result<()> {
         let (hosted, applications, scheduling) =
             self.standby.take().expect("it has switched").into_switched();
-        hosted.host.swappable().expect("it has imported a state").continue_after(slot);
+        hosted.host.swap().continue_after(slot);
         self.scheduling = scheduling;
         self.current.set(Some(&hosted.host));
         self.stale_reports += self.hosted.disown();

@@ -5,17 +5,23 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{io, thread};
 
-use smr_app::state::Chunk;
-use smr_app::{AnyHost, EventSink, HostConfig, HostEvent, RestoreError};
+use smr_exec::{AnyHost, EventSink, HostConfig, HostEvent, SlotResult};
 use smr_replica::{Event, Genesis, Scheduling};
+use smr_state::{Chunk, RestoreError};
 use smr_wire::Slot;
 
 use super::StartError;
-use super::execution::HOST_QUEUE_MAX;
 use super::watchdog::Progress;
 use crate::net::inbox::Results;
 use crate::run::applications::Applications;
 use crate::runtime::Runtime;
+
+/// Most operations in a host whose application starves: the command that it waits for may be in any of the
+/// next slots.
+pub(super) const IN_HOST_MAX: u32 = 512;
+
+/// Size of the queue of the host, with room for the operations that it adds itself.
+const HOST_QUEUE_MAX: u32 = 2 * IN_HOST_MAX;
 
 /// A host, whose events reach the event loop until it is disowned.
 #[derive(Clone)]
@@ -55,7 +61,7 @@ impl Hosted {
 
     /// The host has the sink of `outlet`.
     pub(super) fn of(host: Arc<dyn AnyHost>, outlet: Outlet) -> Hosted {
-        host.measure(outlet.progress.clone());
+        host.observe().measure(outlet.progress.clone());
         Hosted { host, outlet }
     }
 
@@ -76,7 +82,7 @@ impl Hosted {
     /// Kills the host's process, and drops its later events. Returns the number of the earlier ones.
     pub(super) fn disown(&self) -> u64 {
         let forwarded = self.outlet.forwarded.lock().unwrap_or_else(PoisonError::into_inner).take();
-        self.host.kill_process();
+        self.host.process().iter().for_each(|process| process.kill());
         forwarded.unwrap_or_default()
     }
 }
@@ -112,8 +118,8 @@ fn sink(results: Results, forwarded: Forwarded, progress: Arc<Progress>) -> Even
 /// The report of a host as an event of the replica.
 pub(crate) fn event_of(event: HostEvent) -> Event {
     match event {
-        HostEvent::Executed { slot, outcomes, late, results, words } => {
-            Event::Executed { slot, outcomes, late, results, words, end: None }
+        HostEvent::Executed(SlotResult { slot, outcomes, late, results, words, end }) => {
+            Event::Executed { slot, outcomes, late, results, words, end }
         }
         HostEvent::Checkpointed { slot, state } => Event::Checkpointed { slot, state: Ok(state) },
         HostEvent::CheckpointFailed { slot, why } => {

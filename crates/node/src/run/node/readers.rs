@@ -1,4 +1,4 @@
-//! Runs [reads on snapshots](smr_app::host::snapshot_reads) beside the event loop and the log.
+//! Runs [reads on snapshots](smr_exec::host::snapshot_reads) beside the event loop and the log.
 
 mod crash_mark;
 mod ended;
@@ -8,9 +8,9 @@ mod threads;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::host::processes::Wanted;
-use smr_app::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
-use smr_app::{AnyHost, HostCommand};
+use smr_exec::host::processes::{Processes, Wanted};
+use smr_exec::host::snapshot_reads::{Abandoned, Ranges, ReadOutcome, ReadPoint};
+use smr_exec::{AnyHost, HostCommand};
 use smr_replica::Config;
 use smr_replica::sessions::Key;
 use tokio::time::Instant;
@@ -50,21 +50,23 @@ impl Readers {
         commands: Vec<(Key, HostCommand)>,
     ) {
         let (keys, commands): (Vec<Key>, _) = commands.into_iter().unzip();
-        let Some(readable) = host.readable().filter(|_| self.prepare(host, config)) else {
+        let reads = host.read();
+        if !(reads.has_snapshots() && self.prepare(host, config)) {
             return keys.into_iter().for_each(|key| self.ended.put(key, Err(Abandoned::NeedsLog)));
-        };
-        let reads = keys.into_iter().zip(readable.begin(
+        }
+        let reads = keys.into_iter().zip(reads.on_snapshot(
             point,
             commands,
+            Ranges::Ignored,
             Some(self.runtime.metrics.commands.clone()),
         ));
-        let Some(processes) = host.processes() else { return self.threads.run(reads) };
+        let Some(processes) = pool_of(host) else { return self.threads.run(reads) };
         let (reads, ended) = (Vec::from_iter(reads), self.ended.clone());
         // One task starts them all, so that their first turns share a message.
         processes.spawn_read(Box::pin(async move {
             for (key, read) in reads {
                 let ended = ended.clone();
-                tokio::spawn(async move { ended.put(key, read.await) });
+                tokio::spawn(async move { ended.put(key, read.await.outcome) });
             }
         }));
     }
@@ -95,12 +97,14 @@ impl Readers {
     /// Returns whether reads can begin.
     fn prepare(&mut self, host: &dyn AnyHost, config: &Config) -> bool {
         let now = Instant::now();
-        if host.processes().is_none() {
+        if pool_of(host).is_none() {
             return self.mark.set(now) && self.threads.start();
         }
         if self.room.is_none_or(|(_, at)| now > at + ROOM_AGE_MAX) {
-            self.room =
-                Some((host.process().and_then(|it| it.id).is_none_or(memory::has_room_for_copy), now));
+            self.room = Some((
+                host.process().and_then(|it| it.report().id).is_none_or(memory::has_room_for_copy),
+                now,
+            ));
         }
         self.configure(host, config);
         true
@@ -108,8 +112,12 @@ impl Readers {
 
     fn configure(&self, host: &dyn AnyHost, config: &Config) {
         let (count, has_room) = (config.processes as usize, self.room.is_some_and(|(has_room, _)| has_room));
-        if let Some(processes) = host.processes() {
+        if let Some(processes) = pool_of(host) {
             processes.configure(Wanted { count, has_room, read_limit: read_limit(config) });
         }
     }
+}
+
+fn pool_of(host: &dyn AnyHost) -> Option<&dyn Processes> {
+    host.process()?.pool()
 }

@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rustix::process::{Pid, setpriority_process};
-use smr_app::AnyHost;
+use smr_exec::AnyHost;
 use smr_replica::config::ENDLESS_MS;
 use smr_uds::Workers;
 use tokio::time::Instant;

@@ -14,14 +14,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use smr_app::AnyHost;
-use smr_app::host::processes::Processes;
-use smr_app::host::swap::{Roots, swappable};
-use smr_app::state::Chunk;
 use smr_crypto::Digest;
+use smr_exec::AnyHost;
+use smr_exec::host::processes::{OwnProcess, Processes};
+use smr_exec::host::swap::Roots;
 use smr_replica::staging::Process;
 use smr_replica::swap::{Standby, StandbyReport};
 use smr_replica::{Event, Scheduling};
+use smr_state::Chunk;
 use tracing::{info, warn};
 
 use self::passes::Passes;
@@ -71,8 +71,13 @@ impl Current {
 
     /// Whether the `next` host serves reads at once, if this one has a process for them.
     fn is_matched_by(&self, next: &dyn AnyHost) -> bool {
-        let reads = self.with(|host| host.processes().is_some_and(Processes::can_hand_over_reads));
-        next.processes().filter(|_| reads == Some(true)).is_none_or(Processes::prepare_reads)
+        let reads = self.with(|host| {
+            host.process().and_then(OwnProcess::pool).is_some_and(Processes::can_hand_over_reads)
+        });
+        next.process()
+            .and_then(OwnProcess::pool)
+            .filter(|_| reads == Some(true))
+            .is_none_or(Processes::prepare_reads)
     }
 
     /// No restore begins meanwhile.
@@ -126,10 +131,9 @@ impl Preparation {
             return None;
         }
         // A thread that has ended has reported why.
-        match (chunks, swappable(current)) {
-            (Some(chunks), _) => drop(self.state.send(Roots::read(&chunks).map_err(|it| it.to_string()))),
-            (None, Ok(current)) => current.export(self.state.clone()),
-            (None, Err(why)) => self.task.fail(why),
+        match chunks {
+            Some(chunks) => drop(self.state.send(Roots::read(&chunks).map_err(|it| it.to_string()))),
+            None => current.swap().export(self.state.clone()),
         }
         None
     }

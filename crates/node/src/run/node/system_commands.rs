@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use smr_app::AnyHost;
+use smr_exec::AnyHost;
 use smr_wire::Timestamp;
 use tokio::time::Instant;
 
@@ -69,7 +69,7 @@ impl Care {
         host: &dyn AnyHost,
     ) -> Needs {
         let starves = given > 0 && host.scheduler().is_starving();
-        let due = host.due();
+        let due = host.observe().due();
         let needs = self.judge(now, looker, starves, due.is_some_and(|due| due <= clock));
         let soon = (given > 0).then_some(now + FILL_AFTER);
         let timed = due.map(|due| now + Duration::from_millis(due.since(clock)).max(FILL_AFTER));

@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use smr_app::host::tentative::{Root, SlotMode};
-use smr_app::{AnyHost, Computing, SlotWork};
+use smr_exec::host::tentative::{Root, SlotMode};
+use smr_exec::{AnyHost, Computing, SlotWork};
 use smr_os::process;
 use smr_replica::config::ENDLESS_MS;
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
@@ -174,10 +174,11 @@ impl Watchdog {
     ) -> Option<Event> {
         let Given { slot, is_migration, .. } =
             self.progress.current().filter(|it| self.reported != Some(it.slot))?;
-        let (now, process) = (Instant::now(), host.process());
+        let (now, process) = (Instant::now(), host.process().map(|it| it.report()));
         let is_starting = process.as_ref().is_some_and(|process| process.id.is_none());
         let process = process.unwrap_or_default();
-        let fatal: BTreeSet<Root> = process.fatal.iter().filter_map(|place| host.root_of(place)).collect();
+        let fatal: BTreeSet<Root> =
+            process.fatal.iter().filter_map(|place| host.observe().root_of(place)).collect();
         if !fatal.is_empty() {
             return Some(self.report(slot, Mistake::Exit, fatal));
         }
@@ -192,8 +193,9 @@ impl Watchdog {
             return None;
         };
         let own = computing.iter().filter(|command| command.block == slot);
-        let computing =
-            own.filter_map(|command| Some((command.clone(), host.root_of(&command.place)?))).collect();
+        let computing = own
+            .filter_map(|command| Some((command.clone(), host.observe().root_of(&command.place)?)))
+            .collect();
         let sample = Sample { computing, ended: self.progress.commands_ended() };
         let passed = watched.passed(now, sample.computing.len(), retired);
         let limit = command_limit(&system.configurations.current().config(&self.genesis));

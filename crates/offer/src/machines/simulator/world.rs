@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use smr_cloud::provider::housekeeping::Probe;
+use smr_machines::Probe;
 use smr_offer_state::commands::*;
 use smr_offer_state::*;
 use smr_plan::description::parse_places;

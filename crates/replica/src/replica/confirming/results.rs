@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::host::tentative::{RootHash, SlotEnd};
 use smr_consensus::{EngineEvent, Group, Protocol};
 use smr_crypto::Digest;
+use smr_exec::host::tentative::{RootHash, SlotEnd};
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 

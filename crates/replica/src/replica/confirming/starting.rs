@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use smr_app::host::tentative::{SlotMode, Supervision};
-use smr_app::{HostCommand, SlotWork};
+use smr_exec::host::tentative::{SlotMode, Supervision};
+use smr_exec::{HostCommand, SlotWork};
 use smr_wire::Slot;
 
 use crate::replica::Replica;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use smr_app::Place;
-use smr_app::host::timers::{TimerAction, TimerChange, TimerSelection};
 use smr_consensus::{Barrier, Entry, ProtocolName};
 use smr_crypto::Verifier;
+use smr_exec::host::timers::{TimerAction, TimerChange, TimerSelection};
+use smr_state::Place;
 use smr_wire::{Access, Command, RequestNumber, SessionId};
 
 use super::*;
@@ -317,6 +317,6 @@ fn results_are_kept_for_a_comparison_only_if_slots_are_not_confirmed() {
 
 #[test]
 fn an_answer_can_stand_for_a_fault() {
-    let raised = smr_app::declared::raised("KeyError").unwrap();
+    let raised = smr_exec::declared::raised("KeyError").unwrap();
     assert!(matches!(outcome_of(CommandOutcome::Answer(raised)), Outcome::Fault(_)));
 }

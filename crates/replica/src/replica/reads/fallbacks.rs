@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::host::tentative::Call;
 use smr_crypto::Digest;
+use smr_state::call::Call;
 use smr_wire::{ClientId, Timestamp};
 
 use crate::replica::Replica;

@@ -18,9 +18,9 @@
 
 use std::collections::BTreeMap;
 
-use smr_app::AnyHost;
 use smr_consensus::Entry;
 use smr_crypto::Digest;
+use smr_exec::AnyHost;
 use smr_wire::cosigned::ReadRequest;
 use smr_wire::{Outcome, ReplicaId, Slot};
 

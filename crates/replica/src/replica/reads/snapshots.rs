@@ -9,10 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smr_app::HostCommand;
-use smr_app::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
-use smr_app::host::tentative::Call;
 use smr_crypto::Digest;
+use smr_exec::HostCommand;
+use smr_exec::host::snapshot_reads::{Abandoned, ReadOutcome, ReadPoint};
+use smr_state::call::Call;
 use smr_wire::client::TRY_LATER;
 use smr_wire::frames::Accepts;
 use smr_wire::{Outcome, ReplicaId, Slot, Timestamp};

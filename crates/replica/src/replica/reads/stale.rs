@@ -4,8 +4,8 @@
 //! Such a read never waits and never enters the log. It is for built-in applications only: the author of
 //! another one may rely on each command seeing all earlier ones, such as the withdrawal of a permission.
 
-use smr_app::HostCommand;
 use smr_consensus::Entry;
+use smr_exec::HostCommand;
 use smr_wire::frames::Accepts;
 
 use super::{Read, keys_of, request_of};

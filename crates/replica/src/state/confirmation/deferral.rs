@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::tentative::{Call, verb_of};
+use smr_state::call::{Call, verb_of};
 
 use super::Confirmation;
 use super::task::{Task, Work};

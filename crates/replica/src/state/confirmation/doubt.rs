@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::Place;
-use smr_app::host::tentative::Root;
 use smr_consensus::Group;
+use smr_exec::host::tentative::Root;
+use smr_state::Place;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot};
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::host::tentative::{Call, Scope, verb_of};
+use smr_state::call::{Call, Scope, verb_of};
 use smr_wire::client::TRY_LATER;
 use smr_wire::{ClientId, Timestamp};
 

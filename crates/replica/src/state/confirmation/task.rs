@@ -1,9 +1,9 @@
 //! Work for the program as plain data, from its admission until its slot is confirmed.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::Place;
-use smr_app::host::tentative::ParkedTimer;
-use smr_app::host::timers::TimerChange;
+use smr_exec::host::tentative::ParkedTimer;
+use smr_exec::host::timers::TimerChange;
+use smr_state::Place;
 use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 

@@ -1,7 +1,8 @@
-use smr_app::Place;
-use smr_app::host::tentative::{Call, Root};
 use smr_consensus::ProtocolName;
 use smr_crypto::Verifier;
+use smr_exec::host::tentative::Root;
+use smr_state::Place;
+use smr_state::call::Call;
 use smr_wire::client::{CommandId, TRY_LATER};
 use smr_wire::{ClientId, RequestNumber, SessionId};
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use smr_app::Place;
-use smr_app::host::tentative::{Call, ParkedTimer, Root, verb_of};
+use smr_exec::host::tentative::{ParkedTimer, Root};
+use smr_state::Place;
+use smr_state::call::{Call, verb_of};
 use smr_wire::Timestamp;
 use smr_wire::client::TRY_LATER;
 

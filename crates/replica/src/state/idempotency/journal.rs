@@ -9,8 +9,8 @@ use std::io::{self, Read};
 use std::sync::{Arc, OnceLock};
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, Section};
 use smr_crypto::Digest;
+use smr_state::{Chunk, Section};
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::KEY_PURGED;
 use smr_wire::{Outcome, Refusal, Slot, Timestamp};

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::state::{Chunk, Section};
 use smr_crypto::PublicKey;
+use smr_state::{Chunk, Section};
 use smr_wire::web::{Denial, Identity, Reason, Visitor};
 use smr_wire::{ClientId, Timestamp};
 

@@ -1,5 +1,5 @@
 use super::*;
-use crate::check::kv::{Register, Store, StoreOp};
+use crate::check::kv::{Register, Store, StoreOp, check_kv};
 use crate::history::{Ask, Op, Record};
 use crate::rng::Rng;
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use smr_cloud::backup::Unopened;
-use smr_cloud::export::IndexedBackup;
+use smr_recovery::backup::Unopened;
+use smr_recovery::export::IndexedBackup;
 use ureq::http::Method;
 
 use super::super::export::Export;

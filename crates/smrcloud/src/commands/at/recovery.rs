@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use smr_admin::Answer;
-use smr_cloud::backup::{Sink, Unopened, check_replaceable, service_of};
 use smr_crypto::Digest;
 use smr_offer_state::Backup;
 use smr_os::files::Secrecy;
+use smr_recovery::backup::{Sink, Unopened, check_replaceable, service_of};
 use smr_text::layout::fitted;
 use ureq::http::Method;
 

@@ -9,12 +9,12 @@ use std::io::{self, Seek};
 use std::process::ExitCode;
 
 use smr_admin::operations::brake::Resume;
-use smr_cloud::restore::{Backup, Build, Purpose};
 use smr_crypto::Digest;
 use smr_offer::documents::{self, Submission};
 use smr_pack::Pack;
 use smr_plan::description::{DESCRIPTION_BYTES_MAX, Webhook, application_in, with_name};
 use smr_plan::{Application, Blueprint, Clients};
+use smr_recovery::restore::{Backup, Build, Purpose};
 use ureq::http::Method;
 
 use super::super::restore::Restore;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::thread;
 
-use smr_cloud::provider::Visit;
+use smr_machines::Visit;
 use smr_plan::calibration::MeasuredPlace;
 use smr_plan::place::Host;
 use smr_plan::{Description, Durability, Place, PlaceKind, PlaceName};

@@ -1,9 +1,9 @@
 //! Reads of the built-in `kv` that need more than one command. The reply `(none)` may be a value or a missing
 //! key, and a scan may be too long for one reply.
 
-use smr_app::builtin::kv::{Limits, MORE};
-use smr_app::text::{Words, write_word};
+use smr_builtins::kv::{Limits, MORE};
 use smr_client::{Client, Failure, Proven};
+use smr_state::text::{Words, write_word};
 use tokio::time::{Instant, timeout_at};
 
 use super::explain;

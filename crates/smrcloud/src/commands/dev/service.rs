@@ -10,10 +10,13 @@ use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::{Follower, Operation, Unfollowed};
 use smr_cloud::logs::Logs;
-use smr_cloud::{
-    Consent, DeployOptions, Home, Lifetime, Places, Progress, Record, RecordStore, ServiceDir, Supervision,
-};
+use smr_cloud::{Progress, Supervision};
+use smr_machines::{Lifetime, Places};
 use smr_plan::ServiceName;
+use smr_records::options::{Consent, DeployOptions};
+use smr_records::record::Record;
+use smr_records::record_store::RecordStore;
+use smr_records::service::{Home, ServiceDir};
 
 use super::events::{Event, Events, for_author};
 use super::project::Project;

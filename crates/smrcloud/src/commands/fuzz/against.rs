@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use smr_cloud::compare::{CompareError, Compared, NotCompared, Side, compare};
+use smr_cloud::compare::{CompareError, Compared, compare};
+use smr_machines::comparison::{NotCompared, Side};
 use smr_node::comparison::{Change, Comparison, ShownReply, VerbCount};
 use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;

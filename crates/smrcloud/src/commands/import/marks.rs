@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use smr_app::host::import::{Answer, Id, Problem, Refusal, Request, Row, Step, Target};
 use smr_crypto::Digest;
 use smr_rows::read::Checked;
+use smr_state::import::{Answer, Id, Problem, Refusal, Request, Row, Step, Target};
 
 use super::session::{Session, progress, refused, unexpected};
 use crate::output::Trouble;

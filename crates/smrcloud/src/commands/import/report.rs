@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use serde::Serialize;
 use serde_json::{Value, json};
-use smr_app::host::import::{Problem, Progress};
+use smr_state::import::{Problem, Progress};
 use smr_text::layout::fitted;
 use smr_text::time::utc;
 use smr_text::untrusted::one_line;

@@ -8,10 +8,10 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesOrdered;
 use smr_admin::operations::import::{GRANT_MS, Grant, GrantImport};
-use smr_app::declared::UNDECLARED;
-use smr_app::host::import::{Answer, HEAD, Problem, Progress, Refusal, Request, Step};
 use smr_client::{Client, Config, Failure, UNAVAILABLE};
 use smr_crypto::PublicKey;
+use smr_exec::declared::UNDECLARED;
+use smr_state::import::{Answer, HEAD, Problem, Progress, Refusal, Request, Step};
 use smr_wire::client::{NO_RIGHTS, READS_ONLY};
 
 use super::Import;

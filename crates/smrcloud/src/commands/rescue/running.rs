@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use smr_cloud::rescue::adoption::{TERM_MINUTES, adopt};
-use smr_cloud::{ServiceDir, stop_for_rescue};
+use smr_cloud::stop_for_rescue;
 use smr_plan::{Blueprint, Durability};
+use smr_records::service::ServiceDir;
+use smr_recovery::rescue::adoption::{TERM_MINUTES, adopt};
 use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 

@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 
 use smr_archive::{Access, Location, Until};
-use smr_cloud::point_in_time::{NewestBase, Recovered, Step, in_local_zone, newest_base, recover};
-use smr_cloud::restore::check_name;
-use smr_cloud::{Home, Record};
 use smr_plan::{ArchivePolicy, Backups, ServiceName};
+use smr_records::record::Record;
+use smr_records::service::Home;
+use smr_recovery::point_in_time::{NewestBase, Recovered, Step, in_local_zone, newest_base, recover};
+use smr_recovery::restore::check_name;
 use smr_text::layout::fitted;
 
 use crate::archive_access::OpenArchive;

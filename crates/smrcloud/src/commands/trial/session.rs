@@ -1,9 +1,9 @@
 //! Carries out the actions of `smrcloud try`, and words their results.
 
 use serde::Serialize;
-use smr_app::declared::decode;
-use smr_app::{CommandFault, CommandOutcome, HostCommand};
-use smr_cloud::timers::ListedTimer;
+use smr_exec::declared::decode;
+use smr_exec::{CommandFault, CommandOutcome, HostCommand};
+use smr_recovery::timers::ListedTimer;
 use smr_trial::interleavings::{Anomaly, Findings};
 use smr_trial::{Caller, Event, Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use smr_client::StreamEvent;
-use smr_cloud::inspect::Shown;
 use smr_crypto::Digest;
+use smr_recovery::inspect::Shown;
 use smr_wire::stream::{Cursor, Record};
 use smr_wire::{Slot, Timestamp};
 

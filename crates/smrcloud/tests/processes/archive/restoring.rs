@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use smr_cloud::restore::Backup;
+use smr_recovery::restore::Backup;
 
 use self::ward::Ward;
 use crate::processes::until;

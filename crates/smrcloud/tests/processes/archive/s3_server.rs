@@ -60,7 +60,7 @@ impl S3Server {
     }
 
     fn spawn() -> S3Server {
-        let dir = smr_cloud::private_temporary().tempdir().expect("a directory");
+        let dir = smr_records::privacy::private_temporary().tempdir().expect("a directory");
         let listeners = [(); 8].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
         let ports = listeners.map(|listener| listener.local_addr().expect("an address").port());
         let process = Command::new(SCRIPT).args(ports.map(|port| port.to_string())).current_dir(&dir).spawn();

@@ -1,7 +1,7 @@
 //! The archives of an offer on one machine.
 
 use serde_json::{Value, json};
-use smr_cloud::point_in_time::rfc3339;
+use smr_recovery::point_in_time::rfc3339;
 
 use super::customers::with_python;
 use super::scene::Scene;

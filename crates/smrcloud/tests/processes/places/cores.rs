@@ -35,8 +35,10 @@ impl Computing {
         let network = Network::new();
         let user = Arc::new(network.host("user"));
         let engine = user.engine(&[]);
-        let site =
-            Site { user, home: Arc::new(smr_cloud::private_temporary().tempdir().expect("a directory")) };
+        let site = Site {
+            user,
+            home: Arc::new(smr_records::privacy::private_temporary().tempdir().expect("a directory")),
+        };
         Computing { site, engine, _network: network }
     }
 

@@ -24,7 +24,7 @@ impl Administrator {
     fn new(network: &Network, name: &str) -> Administrator {
         Administrator {
             host: network.host(name),
-            home: smr_cloud::private_temporary().tempdir().expect("a directory"),
+            home: smr_records::privacy::private_temporary().tempdir().expect("a directory"),
         }
     }
 

@@ -32,7 +32,7 @@ impl World {
             (host, ssh)
         };
         let machines = ["old0", "old1", "old2", "new0", "new1", "new2"].map(machine).into();
-        let home = Arc::new(smr_cloud::private_temporary().tempdir().expect("a directory"));
+        let home = Arc::new(smr_records::privacy::private_temporary().tempdir().expect("a directory"));
         let write = |name: &str, text: String, mode| {
             fs::write(home.path().join(name), text).expect("a file");
             fs::set_permissions(home.path().join(name), Permissions::from_mode(mode)).expect("a mode");

@@ -5,9 +5,10 @@ use serde_json::json;
 
 use crate::bench::Options;
 use crate::bench::figures::Figures;
+use crate::bench::numbers::{number, whole};
 use crate::bench::plot::{Bar, Plot};
 use crate::bench::service::{Case, Durability, Load, Records, Service};
-use crate::bench::table::{Table, number, whole};
+use crate::bench::table::Table;
 use crate::process::Trouble;
 
 pub(super) fn protocols(options: &Options) -> Result<Table, Trouble> {

@@ -7,9 +7,10 @@ use serde_json::json;
 
 use crate::bench::Options;
 use crate::bench::figures::median;
+use crate::bench::numbers::number;
 use crate::bench::plot::{Bar, Plot};
 use crate::bench::service::Service;
-use crate::bench::table::{Table, number};
+use crate::bench::table::Table;
 use crate::process::{Scratch, Trouble, cargo, output};
 use crate::{root, target};
 

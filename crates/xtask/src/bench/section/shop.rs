@@ -14,8 +14,9 @@ use serde_json::json;
 
 use crate::bench::Options;
 use crate::bench::figures::median;
+use crate::bench::numbers::whole;
 use crate::bench::service::Service;
-use crate::bench::table::{Table, whole};
+use crate::bench::table::Table;
 use crate::process::{Trouble, output};
 use crate::root;
 use postgres::Installation;

@@ -6,8 +6,9 @@ use serde_json::json;
 
 use crate::bench::Options;
 use crate::bench::figures::median;
+use crate::bench::numbers::{number, whole};
 use crate::bench::service::{Case, Durability, Load, Records, Service};
-use crate::bench::table::{Table, number, whole};
+use crate::bench::table::Table;
 use crate::process::Trouble;
 
 /// Few enough that a short round contains checkpoints.

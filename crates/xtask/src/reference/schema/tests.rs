@@ -39,7 +39,7 @@ fn surroundings(section: &str) -> Value {
 
 /// What the parser says about `key = value`, in each of the surroundings. `None` if it accepts one.
 fn refusal(section: &str, key: &str, value: &Value) -> Option<String> {
-    let builtins = Vec::from_iter(smr_app::builtin::registry().iter().map(|builtin| builtin.name));
+    let builtins = Vec::from_iter(smr_builtins::registry().iter().map(|builtin| builtin.name));
     let mut said = String::new();
     for mut table in items(&surroundings(section)).iter().cloned() {
         table[key] = value.clone();

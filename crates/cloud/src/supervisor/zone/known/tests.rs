@@ -1,6 +1,8 @@
 use std::time::Duration;
 
 use smr_crypto::{Digest, PublicKey};
+use smr_fixtures::blueprint;
+use smr_machines::machine::Seen;
 
 use super::*;
 use crate::inventory::Inventory;
@@ -8,8 +10,6 @@ use crate::inventory::diagnosis::tests::{four_with, gone};
 use crate::inventory::replica_health::{ReplicaHealth, ReplicaState};
 use crate::planner::repair::tests::{machine, public, round};
 use crate::planner::{Goal, Planner};
-use crate::provider::machine::Seen;
-use crate::state::service::tests::blueprint;
 
 fn process(began: u64) -> Option<Handle> {
     Some(Handle::Process { pid: 7, began, boot: "boot".to_owned(), dir: None })

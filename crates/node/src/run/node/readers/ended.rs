@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use smr_app::host::CommandOutcome;
-use smr_app::host::snapshot_reads::ReadOutcome;
+use smr_exec::host::CommandOutcome;
+use smr_exec::host::snapshot_reads::ReadOutcome;
 use smr_replica::Event;
 use smr_replica::sessions::Key;
 

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::process::{Pid, setpriority_process};
-use smr_app::host::snapshot_reads::{Abandoned, Read, ReadOutcome, run_here};
+use smr_exec::host::snapshot_reads::{Abandoned, Read, ReadOutcome, run_here};
 use smr_replica::sessions::Key;
 use tokio::time::Instant;
 
@@ -114,7 +114,7 @@ impl Shared {
                 self.has_work.notify_one();
             }
             drop(queue);
-            let (outcome, mut queue) = (run_here(read), self.queue());
+            let (outcome, mut queue) = (run_here(read).outcome, self.queue());
             if queue.running.extract_if(.., |it| it.thread == thread).next().is_none() {
                 queue.endless -= 1;
                 return;
@@ -133,6 +133,7 @@ impl Shared {
 mod tests {
     use std::sync::mpsc::channel;
 
+    use smr_exec::host::snapshot_reads::ReadResult;
     use smr_wire::ClientId;
     use smr_wire::client::CommandId;
 
@@ -144,8 +145,12 @@ mod tests {
         let mut threads = Threads::new(Arc::new(move |key, outcome| report.send((key, outcome)).unwrap()));
         let [long, short] =
             [1, 2].map(|it| (ClientId(smr_crypto::PublicKey([0; 32])), CommandId::opening(it)));
-        let hangs: Read =
-            Box::pin(async move { Err(released.recv().map_or(Abandoned::Exits, |()| unreachable!())) });
+        let hangs: Read = Box::pin(async move {
+            ReadResult {
+                outcome: Err(released.recv().map_or(Abandoned::Exits, |()| unreachable!())),
+                ranges: None,
+            }
+        });
         assert!(threads.start());
         threads.run([(long, hangs), (short, Box::pin(std::future::pending()))].into_iter());
         assert_eq!(reports.recv().unwrap(), (short, Err(Abandoned::NeedsLog)));

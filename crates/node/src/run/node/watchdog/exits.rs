@@ -2,9 +2,10 @@
 //! process in a file.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use smr_app::SlotWork;
-use smr_app::host::tentative::{Call, Root};
 use smr_crypto::Digest;
+use smr_exec::SlotWork;
+use smr_exec::host::tentative::Root;
+use smr_state::call::Call;
 use smr_wire::{ConfigurationNumber, Slot};
 
 /// Exits in one slot after which it is fatal. The first may have a cause outside of the program.

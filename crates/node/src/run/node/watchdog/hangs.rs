@@ -13,8 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use smr_app::Computing;
-use smr_app::host::tentative::Root;
+use smr_exec::Computing;
+use smr_exec::host::tentative::Root;
 
 /// The host itself may need seconds for a slot that changes much.
 const IDLE_MIN: Duration = Duration::from_secs(20);
@@ -79,9 +79,9 @@ impl Hangs {
 mod tests {
     use std::ops::Range;
 
-    use smr_app::Place;
-    use smr_app::host::tentative::Call;
     use smr_crypto::{Digest, PublicKey};
+    use smr_state::Place;
+    use smr_state::call::Call;
     use smr_wire::{ClientId, Slot};
 
     use super::*;

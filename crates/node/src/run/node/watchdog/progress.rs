@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use borsh::BorshDeserialize;
-use smr_app::Place;
-use smr_app::host::tentative::{Call, Root};
-use smr_app::host::{Failed, Measured, Meter};
+use smr_exec::host::tentative::Root;
+use smr_exec::host::{Failed, Measured, Meter};
 use smr_os::files;
+use smr_state::Place;
+use smr_state::call::Call;
 use smr_wire::{ClientId, Slot};
 
 use super::exits::{Attempt, Exits};

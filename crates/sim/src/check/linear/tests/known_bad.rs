@@ -2,6 +2,7 @@
 //! Jepsen recorded.
 
 use super::*;
+use crate::check::kv::check_keys;
 
 /// A description, and the history of one key. Its last operation is the responsible one.
 type Story = (&'static str, Vec<KeyOp>);

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use super::*;
+use crate::check::kv::check_keys;
 
 const OPERATIONS: u64 = 100_000;
 

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 use smr_archive::{Access, Archive, Store, Until};
-use smr_cloud::point_in_time::{Recovered, recover};
-use smr_cloud::{DeployOptions, Home};
+use smr_records::options::DeployOptions;
+use smr_records::service::Home;
+use smr_recovery::point_in_time::{Recovered, recover};
 use smr_wire::Slot;
 
 use crate::processes::languages::sdk::PYTHON;

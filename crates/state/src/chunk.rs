@@ -1,0 +1,148 @@
+//! A chunk of a checkpoint.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use smr_crypto::Digest;
+
+use crate::page::Page;
+
+/// Bytes of a chunk that is no page: part of an application's own snapshot, or of the host's state.
+pub const PIECE_BYTES: usize = 64 << 10;
+
+/// Length of the number of pieces.
+const COUNT_BYTES: usize = 4;
+
+/// The reason why bytes were refused as a state of an application.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the snapshot cannot be used: {0}")]
+pub struct RestoreError(String);
+
+impl RestoreError {
+    /// An error with this reason, which is shown to the operator.
+    pub fn new(reason: impl Into<String>) -> RestoreError {
+        RestoreError(reason.into())
+    }
+
+    #[doc(hidden)]
+    pub fn reason(&self) -> &str {
+        &self.0
+    }
+}
+
+/// A chunk of a checkpoint: bytes and their digest ([`Digest::of_bulk`]). Clones are cheap. A chunk of a
+/// table shares the memory of its page until a command writes the page.
+#[derive(Clone)]
+pub struct Chunk(Arc<Page>);
+
+impl Chunk {
+    /// A chunk of these bytes, from a peer or a disk.
+    #[must_use]
+    pub fn new(bytes: Vec<u8>) -> Chunk {
+        Chunk(Arc::new(Page::of_bytes(bytes)))
+    }
+
+    /// Splits bytes into chunks of [`PIECE_BYTES`]; the last one may be shorter.
+    pub(super) fn pieces(bytes: &[u8]) -> Vec<Chunk> {
+        bytes.chunks(PIECE_BYTES).map(|piece| Chunk::new(piece.to_vec())).collect()
+    }
+
+    /// Splits a header into chunks that precede other chunks. The first one begins with their number.
+    ///
+    /// # Panics
+    /// If there are 2^32 chunks or more.
+    #[must_use]
+    pub fn before_others(bytes: &[u8]) -> Vec<Chunk> {
+        let pieces = (COUNT_BYTES + bytes.len()).div_ceil(PIECE_BYTES);
+        let pieces = u32::try_from(pieces).expect("what stands before others is small");
+        Chunk::pieces(&[&pieces.to_le_bytes(), bytes].concat())
+    }
+
+    /// Separates the header of [`Chunk::before_others`] from the other chunks. `None` if these chunks have no
+    /// such header.
+    #[must_use]
+    pub fn split_others(chunks: &[Chunk]) -> Option<(Vec<u8>, &[Chunk])> {
+        let (pieces, others) = chunks.split_at_checked(chunks.first()?.header_pieces()?)?;
+        let bytes = pieces.iter().map(Chunk::bytes).collect::<Vec<_>>().concat();
+        Some((bytes[COUNT_BYTES..].to_vec(), others))
+    }
+
+    /// The number of chunks of the header that begins with this chunk.
+    pub(super) fn header_pieces(&self) -> Option<usize> {
+        let count = u32::from_le_bytes(*self.bytes().first_chunk()?);
+        usize::try_from(count).ok().filter(|count| *count > 0)
+    }
+
+    pub(super) fn of_page(page: &Arc<Page>) -> Chunk {
+        Chunk(Arc::clone(page))
+    }
+
+    pub(super) fn page(&self) -> &Arc<Page> {
+        &self.0
+    }
+
+    /// False if the bytes no longer match the computed digest, which means a memory error.
+    #[must_use]
+    pub fn is_sound(&self) -> bool {
+        self.0.is_sound()
+    }
+
+    /// The bytes of the chunk.
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        self.0.bytes()
+    }
+
+    /// The digest of the bytes. The first call computes it.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        self.0.digest()
+    }
+
+    /// For tests: a copy with one flipped bit and the digest of the original, as a memory error leaves it.
+    /// `bit` counts modulo the length.
+    #[must_use]
+    pub fn flipped(&self, bit: usize) -> Chunk {
+        Chunk(Arc::new(self.0.flipped(bit)))
+    }
+
+    /// Whether both share their memory, so that the second one needs none of its own.
+    #[must_use]
+    pub fn is(&self, other: &Chunk) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+/// Encodes the bytes directly, without a copy.
+impl BorshSerialize for Chunk {
+    fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
+        self.bytes().serialize(writer)
+    }
+}
+
+impl BorshDeserialize for Chunk {
+    fn deserialize_reader<R: io::Read>(reader: &mut R) -> io::Result<Chunk> {
+        Vec::deserialize_reader(reader).map(Chunk::new)
+    }
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes()
+    }
+}
+
+impl PartialEq for Chunk {
+    fn eq(&self, other: &Chunk) -> bool {
+        self.is(other) || self.bytes() == other.bytes()
+    }
+}
+
+impl Eq for Chunk {}
+
+impl fmt::Debug for Chunk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Chunk({} bytes, {})", self.bytes().len(), self.digest())
+    }
+}

@@ -1,0 +1,177 @@
+//! Builds an index while commands write to its table. As in an [online conversion](crate::online),
+//! each pass reads only the pages that have changed since the last one, and its result does not depend on
+//! that one.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::layout::{Change, Layout};
+use crate::index_definition::IndexError;
+use crate::migration_report::counted;
+use crate::shown::shown;
+use crate::stripes::{Indexed, rows_with, split};
+use crate::tree::Tree;
+
+/// Most pairs of duplicates that an error names.
+const NAMED_MAX: usize = 3;
+
+/// The last pass of one index.
+#[derive(Default)]
+pub(super) struct Build {
+    /// Keeps its blocks and pages unchanged, and their addresses in use.
+    rows: Vec<Tree>,
+    layout: Layout,
+    entries: Tree,
+    /// By the key of the row.
+    refused: BTreeMap<Vec<u8>, IndexError>,
+    /// The fields of several rows in a unique index.
+    duplicates: BTreeSet<Vec<u8>>,
+}
+
+impl Build {
+    /// The entries for the stripes in `rows`. These may be of different moments, or of a slot that the log
+    /// will abort. So no row fails a pass.
+    pub(super) fn pass(&mut self, index: &Indexed, rows: &[Tree]) -> Tree {
+        let changes = self.changes(index, rows);
+        self.entries = self.layout.apply(&changes);
+        if index.definition.is_unique {
+            let is_duplicate = |fields: &[u8]| rows_with(&self.entries, fields).nth(1).is_some();
+            let added = changes.iter().filter_map(|(key, value)| Some(split(key, value.as_ref()?).0));
+            self.duplicates.retain(|fields| is_duplicate(fields));
+            self.duplicates.extend(added.filter(|fields| is_duplicate(fields)).map(<[u8]>::to_vec));
+        }
+        self.entries.clone()
+    }
+
+    /// Fails if the last pass had rows that no command could write with this index.
+    pub(super) fn check(&self, index: &Indexed) -> Result<(), String> {
+        const ADVICE: &str = "correct the rows by a command or a migration";
+        if let Some((key, error)) = self.refused.first_key_value() {
+            let rows = counted(self.refused.len() as u64, "row");
+            return Err(format!("{error}; it refuses {rows}, first at key {}; {ADVICE}", shown(key)));
+        }
+        if self.duplicates.is_empty() {
+            return Ok(());
+        }
+        let groups = self.duplicates.iter().map(|fields| rows_with(&self.entries, fields));
+        let pairs =
+            groups.clone().take(NAMED_MAX).map(|keys| Vec::from_iter(keys.take(2).map(shown)).join(" and "));
+        Err(format!(
+            "{} is unique, but {} rows have the values of another one, such as the keys {}; {ADVICE}",
+            index.definition,
+            groups.flatten().count(),
+            Vec::from_iter(pairs).join(", ")
+        ))
+    }
+
+    /// The changes of entries since the last pass, sorted.
+    fn changes(&mut self, index: &Indexed, rows: &[Tree]) -> Vec<Change> {
+        let (before, empty) = (std::mem::replace(&mut self.rows, rows.to_vec()), Tree::default());
+        let mut changes = Vec::new();
+        for stripe in 0..before.len().max(rows.len()) {
+            for (key, values) in differences([&before[..], rows].map(|all| all.get(stripe).unwrap_or(&empty)))
+            {
+                let [old, new] = values.map(|value| index.entry(key, value));
+                match &new {
+                    Ok(_) => self.refused.remove(key),
+                    Err(error) => self.refused.insert(key.to_vec(), error.clone()),
+                };
+                if old != new {
+                    changes.extend(old.ok().flatten().map(|old| (old.key, None)));
+                    changes.extend(new.ok().flatten().map(|new| (new.key, Some(new.value))));
+                }
+            }
+        }
+        changes.sort_unstable();
+        changes
+    }
+}
+
+/// The rows in which two trees differ, with the value in each.
+fn differences(trees: [&Tree; 2]) -> impl Iterator<Item = (&[u8], [Option<&[u8]>; 2])> {
+    let blocks = unshared(trees.map(|tree| tree.shared_blocks().iter().collect()));
+    let pages =
+        unshared(blocks.map(|blocks| blocks.into_iter().flat_map(|block| block.pages().iter()).collect()));
+    let [mut old, mut new] = pages.map(|pages| pages.into_iter().flat_map(|page| page.rows()).peekable());
+    let rows = std::iter::from_fn(move || {
+        let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.0.cmp(new.0));
+        let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
+        Some((old.or(new)?.0, [old, new].map(|row| row.map(|(_, value)| value))))
+    });
+    rows.filter(|(_, [old, new])| old != new)
+}
+
+/// Each list without the items that the other one has too.
+fn unshared<T>(mut lists: [Vec<&Arc<T>>; 2]) -> [Vec<&Arc<T>>; 2] {
+    let addresses = lists.each_ref().map(|list| BTreeSet::from_iter(list.iter().copied().map(Arc::as_ptr)));
+    for (list, other) in lists.iter_mut().zip(addresses.iter().rev()) {
+        list.retain(|item| !other.contains(&Arc::as_ptr(item)));
+    }
+    lists
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Bound;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use super::*;
+    use crate::page::Page;
+    use crate::{State, Table};
+
+    fn pages(tree: &Tree) -> Vec<&Arc<Page>> {
+        tree.shared_blocks().iter().flat_map(|block| block.pages().iter()).collect()
+    }
+
+    #[test]
+    fn a_later_pass_costs_only_its_changes_and_gives_the_result_of_a_first_one() {
+        static CALLS: AtomicUsize = AtomicUsize::new(0);
+        let mut state = State::new();
+        let table: Table<u32, u32> = state.table("t");
+        state.unique_index(&table, "i", |_, value| {
+            CALLS.fetch_add(1, Relaxed);
+            (value % 9 > 0).then(|| format!("{value:x<width$}", width = value as usize % 1021))
+        });
+        let (index, mut build, mut random) = (&state.indexes[0], Build::default(), 1_u64);
+        let (mut rows, mut before) = ([Tree::default(), Tree::default()], Tree::default());
+        // The number of writes, and the removals among eight of them.
+        for (round, (writes, removals)) in
+            [(4000, 0), (0, 0), (1, 0), (30, 4), (900, 4), (6000, 8), (40_000, 8), (2, 0)]
+                .repeat(3)
+                .into_iter()
+                .enumerate()
+        {
+            for _ in 0..writes {
+                random = random * 48271 % 0x7fff_ffff;
+                let [key, value] = [random % 3001, random % 50_021].map(|it| u32::try_from(it).unwrap());
+                let value = value.to_le_bytes();
+                rows[key as usize % 2].store(&key.to_be_bytes(), (random % 8 >= removals).then_some(&value));
+            }
+            CALLS.store(0, Relaxed);
+            let (later, mut fresh) = (build.pass(index, &rows), Build::default());
+            assert!(CALLS.load(Relaxed) <= 2 * writes);
+            assert!(unshared([pages(&before), pages(&later)])[1].len() <= 20 * writes);
+            let first = fresh.pass(index, &rows);
+            assert!(pages(&later).iter().map(|it| it.bytes()).eq(pages(&first).iter().map(|it| it.bytes())));
+            assert_eq!((later.blocks(), &build.refused), (first.blocks(), &fresh.refused));
+            assert_eq!(build.duplicates, fresh.duplicates);
+            // Replicas of different releases must build the same blocks.
+            if round == 0 {
+                assert_eq!(
+                    later.blocks(),
+                    [8, 40, 18, 40, 40, 21, 35, 38, 21, 14, 39, 4, 54, 54, 40, 3, 10, 26, 21, 28]
+                );
+            }
+
+            let all = rows.iter().flat_map(|tree| tree.from(Bound::Unbounded));
+            let keys =
+                BTreeSet::from_iter(all.filter_map(|(key, it)| Some(index.entry(key, Some(it)).ok()??.key)));
+            assert!(later.from(Bound::Unbounded).map(|(key, _)| key).eq(&keys));
+            let owned = Vec::from_iter(pages(&later).into_iter().cloned());
+            let restored = index.entries.check(&owned, &[later.blocks()]).unwrap().remove(0);
+            assert_eq!((restored.load(), restored.page_bytes()), (later.load(), later.page_bytes()));
+            before = later;
+        }
+    }
+}

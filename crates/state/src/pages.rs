@@ -1,0 +1,74 @@
+//! The one way from a table, an index or the timers to the bytes of their pages.
+//!
+//! A tree keeps its pages only here, and the list is private. So this module alone knows that all of them are
+//! in memory.
+
+use std::ops::RangeBounds;
+use std::slice;
+use std::sync::Arc;
+
+use crate::page::Page;
+use crate::run::{First, Run};
+
+/// The pages of one block, in the order of their keys. A clone shares each page until it is written.
+#[derive(Clone, Debug)]
+pub(crate) struct Pages(Run<Page>);
+
+impl Pages {
+    #[inline]
+    pub(crate) fn new(pages: Vec<Arc<Page>>) -> Pages {
+        Pages(Run::new(pages))
+    }
+
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.0.items().len()
+    }
+
+    /// The index of the page that contains `key`, or would contain it.
+    #[inline]
+    pub(crate) fn find(&self, key: &[u8]) -> usize {
+        self.0.find(key)
+    }
+
+    #[inline]
+    pub(crate) fn read(&self, index: usize) -> &Page {
+        &self.0.items()[index]
+    }
+
+    /// The page for a write. The caller must call [`Pages::renew`] if its first key changes.
+    #[inline]
+    pub(crate) fn write(&mut self, index: usize) -> &mut Arc<Page> {
+        self.0.item_mut(index)
+    }
+
+    /// Reads all pages, for a checkpoint, a conversion or a check.
+    #[inline]
+    pub(crate) fn iter(&self) -> slice::Iter<'_, Arc<Page>> {
+        self.0.items().iter()
+    }
+
+    /// Updates the list after the first key of a page has changed.
+    #[inline]
+    pub(crate) fn renew(&mut self, index: usize) {
+        self.0.renew(index);
+    }
+
+    /// Replaces the pages in `range`.
+    #[inline]
+    pub(crate) fn splice(&mut self, range: impl RangeBounds<usize> + Clone, pages: Vec<Arc<Page>>) {
+        self.0.splice(range, pages);
+    }
+
+    /// Splits the list, and returns the pages from `at` on.
+    #[inline]
+    pub(crate) fn split_off(&mut self, at: usize) -> Pages {
+        Pages(self.0.split_off(at))
+    }
+}
+
+impl First for Page {
+    fn first_key(&self) -> &[u8] {
+        Page::first_key(self)
+    }
+}
