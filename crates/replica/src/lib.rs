@@ -15,15 +15,16 @@
 //! A folder imports only from the rows below it. Other crates name a module without its folder.
 //!
 //! ```text
-//!   replica       the one value and its `step`
+//!   replica       the one value and its `step`: coordinates the parts
+//!   parts         ordering, slots, replies, reads and others, each with private fields
 //!   recovery      restart, restore, rescue        checkpoints   votes for snapshots, state transfer
 //!   interface     events, effects, messages, status
 //!   orders        the administrator's orders      replies       blocks and their signatures
 //!   state         the replicated state, and its snapshots
-//!   membership    members, their keys and certificates
-//!   genesis       the first configuration
-//!   parameters    scheduler, settings             signed, witness
+//!   witness       stored digests of results
 //! ```
+//!
+//! Below them lies [`smr_genesis`]. Its parameters and members are part of the interface of this crate.
 //!
 //! # The loop that drives a replica
 //!
@@ -55,25 +56,26 @@ mod checkpoints;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod common;
-pub mod genesis;
 mod interface;
-mod membership;
 pub mod orders;
-mod parameters;
+mod parts;
 mod recovery;
 pub mod replica;
 pub mod replies;
-mod signed;
 mod state;
 pub mod witness;
 
 pub use checkpoints::{checkpoint, transfer};
 pub use interface::{effect, ended, gate, message, reads, status, swap, vitals};
-pub use membership::{
+pub use parts::key_generation;
+pub use recovery::{initial_state, rescue, restart, restore};
+pub use smr_genesis::genesis;
+pub use smr_genesis::membership::{
     incarnations, readmission_certificate, reconfiguration, restart_certificate, secrets, zone,
 };
-pub use parameters::{FORMAT, config, primary_choice, round_trips, scheduling, settings, tuning};
-pub use recovery::{initial_state, rescue, restart, restore};
+pub use smr_genesis::parameters::{
+    FORMAT, config, primary_choice, round_trips, scheduling, settings, tuning,
+};
 pub use state::import;
 pub use state::{
     adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, reply_keys,
@@ -87,7 +89,6 @@ pub use erasure::OldShares;
 pub use gate::Gate;
 pub use genesis::{FirstConfiguration, Genesis, Member};
 pub use incarnations::Incarnations;
-pub use membership::pairing::{Inherited, Pairing};
 pub use message::{Incoming, Message};
 pub use orders::Order;
 pub use orders::administrator::NewAdministrator;
@@ -102,9 +103,10 @@ pub use orders::scheduler::NewScheduling;
 pub use orders::settings::NewSettings;
 pub use orders::stage::Stage;
 pub use orders::timers::TimerOrder;
+pub use parts::context::Offline;
 pub use readmission_certificate::ReadmissionCertificate;
 pub use reconfiguration::{Membership, Reconfiguration, Voters};
-pub use replica::{CannotResume, Dump, Found, Offline, Replica};
+pub use replica::{CannotResume, Dump, Found, Replica};
 pub use replies::Statement;
 pub use replies::waiting::ConnectionId;
 pub use restart_certificate::RestartCertificate;
@@ -112,6 +114,7 @@ pub use rights::{Right, Rights};
 pub use scheduling::Scheduling;
 pub use secrets::{KeyChange, Secrets};
 pub use settings::{AgreedSettings, Settings};
+pub use smr_genesis::membership::pairing::{Inherited, Pairing};
 pub use snapshot::Snapshot;
 pub use status::{Flaw, Halt, Phase, Status};
 pub use zone::{ZoneGrant, ZoneReadmission};

@@ -27,9 +27,9 @@ pub mod timers;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::PublicKey;
+use smr_genesis::genesis::Genesis;
 use smr_wire::ServiceId;
 
-use crate::genesis::Genesis;
 use crate::state::system::{Applied, SYSTEM_COMMAND_BYTES_MAX, SystemState};
 
 /// The rules of one kind of order. [`Order::apply`] checks the signature.
@@ -91,7 +91,7 @@ macro_rules! orders {
 orders! {
     Release(crate::state::programs::Release) = 8,
     Settings(settings::NewSettings) = 9,
-    Reconfigure(crate::membership::reconfiguration::Reconfiguration) = 11,
+    Reconfigure(smr_genesis::membership::reconfiguration::Reconfiguration) = 11,
     Administrator(administrator::NewAdministrator) = 12,
     Checkpoint(checkpoint::CheckpointOrder) = 13,
     Schedule(scheduler::NewScheduling) = 14,

@@ -7,7 +7,7 @@ use smr_consensus::verified::Rules;
 use smr_consensus::{Group, ProtocolName};
 use smr_crypto::dkg::{Command, Complaint, Confirm, Dealing, DealingSeed, NoShare, Phase};
 use smr_crypto::{Digest, IdentityKey, Verifier};
-use smr_replica::replica::key_generation::{Voice, Wants};
+use smr_replica::key_generation::{Voice, Wants};
 use smr_replica::system::{Applied, SystemCommand, SystemState};
 use smr_replica::{Genesis, Secrets};
 use smr_wire::{ReplicaId, Slot, Timestamp};

@@ -26,15 +26,15 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         "replica",
         &[
             &["replica"],
+            &["parts"],
             &["recovery", "checkpoints"],
             &["interface"],
             &["orders", "replies"],
             &["state"],
-            &["membership"],
-            &["genesis"],
-            &["parameters", "signed", "witness"],
+            &["witness"],
         ],
     ),
+    ("genesis", &[&["membership"], &["genesis"], &["parameters", "signed"]]),
     (
         "node",
         &[
@@ -53,11 +53,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
 ];
 
 /// The folders whose modules still form a circle. The list only shrinks.
-const WITH_CIRCLES: &[&str] = &[
-    "node/src/admin",
-    "replica/src/replica",
-    "replica/src/state",
-];
+const WITH_CIRCLES: &[&str] = &["node/src/admin", "replica/src/replica", "replica/src/state"];
 
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.

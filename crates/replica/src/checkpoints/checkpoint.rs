@@ -9,10 +9,10 @@ use std::sync::Arc;
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_consensus::{Group, LocalReplica};
 use smr_crypto::Signature;
+use smr_genesis::parameters::config::Config;
 use smr_wire::{ReplicaId, Slot};
 
 use crate::interface::message::PeerMessage;
-use crate::parameters::config::Config;
 use crate::state::snapshot::Snapshot;
 
 /// Stable snapshots that a replica stores besides those that peers fetch: the last one and the one before.

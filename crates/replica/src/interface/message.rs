@@ -10,12 +10,12 @@ use smr_consensus::{Group, Refused};
 use smr_crypto::threshold::SignatureShare;
 use smr_crypto::{Digest, PublicKey, Signature, merkle};
 use smr_exec::host::tentative::RootHash;
+use smr_genesis::membership::reconfiguration::Reconfiguration;
+use smr_genesis::parameters::primary_choice::LoadReport;
 use smr_state::Chunk;
 use smr_wire::{ConfigurationNumber, ReplicaId, Slot};
 
 use crate::interface::reads::{ReadBatch, ReadLeaves, Ticket, check_count};
-use crate::membership::reconfiguration::Reconfiguration;
-use crate::parameters::primary_choice::LoadReport;
 use crate::replies::Statement;
 use crate::state::confirmation::Confirm;
 use crate::state::snapshot;

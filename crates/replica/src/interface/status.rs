@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use smr_consensus::{Group, ProtocolName};
 use smr_crypto::Digest;
+use smr_genesis::membership::reconfiguration::Misfit;
+use smr_genesis::parameters::scheduling::Scheduling;
+use smr_genesis::parameters::settings::{AgreedSettings, Settings};
+use smr_genesis::parameters::tuning::Tuned;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
-use crate::membership::reconfiguration::Misfit;
-use crate::parameters::scheduling::Scheduling;
-use crate::parameters::settings::{AgreedSettings, Settings};
-use crate::parameters::tuning::Tuned;
 use crate::state::confirmation::ProgramFault;
 use crate::state::erasure::OldShares;
 use crate::state::programs::{OtherProgram, Programs};

@@ -3,10 +3,10 @@
 
 use smr_crypto::Digest;
 use smr_exec::host::tentative::SlotEnd;
+use smr_genesis::parameters::scheduling::Scheduling;
 use smr_state::Chunk;
 use smr_wire::{Slot, Timestamp};
 
-use crate::parameters::scheduling::Scheduling;
 use crate::state::staging::StagePlan;
 
 #[derive(Clone, Debug)]

@@ -6,12 +6,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use smr_exec::host::timers::{HeldTimer, TimerSummary};
+use smr_genesis::membership::pairing::{Inherited, Pairing};
+use smr_genesis::parameters::config::ENDLESS_MS;
+use smr_genesis::parameters::primary_choice::PrimaryMove;
 use smr_wire::delivery::StreamStatus;
 use smr_wire::{ClientId, Slot, Timestamp};
 
-use crate::membership::pairing::{Inherited, Pairing};
-use crate::parameters::config::ENDLESS_MS;
-use crate::parameters::primary_choice::PrimaryMove;
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
 use crate::state::purging::Purges;
 use crate::state::staging::Cancellation;

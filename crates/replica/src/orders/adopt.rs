@@ -1,9 +1,9 @@
 //! The order to continue with the state of one replica; see [`crate::adoption`].
 
+use smr_genesis::signed;
 use smr_wire::{ReplicaId, Timestamp};
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-ADOPT-V1";

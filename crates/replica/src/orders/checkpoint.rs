@@ -1,10 +1,10 @@
 //! The order for a checkpoint before the next regular one. Each checkpoint costs all replicas a snapshot, so
 //! no replica may demand one by itself.
 
+use smr_genesis::signed;
 use smr_wire::Slot;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-CHECKPOINT-ORDER-V1";

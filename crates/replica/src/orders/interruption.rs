@@ -4,10 +4,10 @@
 //!   a checkpoint is wanted, and a slot stays open <- Interruption --> abort --> the checkpoint follows
 //! ```
 
+use smr_genesis::signed;
 use smr_wire::Slot;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 use crate::state::confirmation::Interrupted;
 
 signed! {

@@ -1,7 +1,8 @@
 //! The order for another group; see [`crate::reconfiguration`].
 
+use smr_genesis::membership::reconfiguration::Reconfiguration;
+
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::membership::reconfiguration::Reconfiguration;
 
 impl Kind for Reconfiguration {
     fn is_obsolete(&self, state: &SystemState) -> bool {

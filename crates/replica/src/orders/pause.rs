@@ -2,10 +2,10 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_genesis::signed;
 use smr_state::call::verb_of;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-PAUSE-ORDER-V1";

@@ -1,7 +1,8 @@
 //! The order for another [policy of the web](crate::web). It applies from its place in the log on.
 
+use smr_genesis::signed;
+
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 use crate::state::web::Policy;
 
 signed! {

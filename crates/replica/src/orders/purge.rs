@@ -1,8 +1,9 @@
 //! The order to [purge](crate::purging) at once.
 
+use smr_genesis::genesis::Genesis;
+use smr_genesis::signed;
+
 use super::Kind;
-use crate::genesis::Genesis;
-use crate::signed::signed;
 use crate::state::system::{Applied, SystemState};
 
 signed! {

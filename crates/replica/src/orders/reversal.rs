@@ -8,11 +8,11 @@
 //!     or a command follows                the current program has run the migrations again by then
 //! ```
 
+use smr_genesis::signed;
 use smr_state::MIGRATION_NAME_BYTES_MAX;
 use smr_wire::Slot;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-REVERSAL-V1";

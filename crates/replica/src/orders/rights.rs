@@ -1,7 +1,8 @@
 //! The order for other [rights of clients](crate::rights). They apply from its place in the log on.
 
+use smr_genesis::signed;
+
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 use crate::state::rights::Rights;
 
 signed! {

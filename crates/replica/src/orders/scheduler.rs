@@ -1,10 +1,10 @@
 //! The order for another scheduler. The next configuration has it.
 
+use smr_genesis::parameters::scheduling::Scheduling;
+use smr_genesis::signed;
 use smr_wire::ConfigurationNumber;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::parameters::scheduling::Scheduling;
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-SCHEDULING-V1";

@@ -1,8 +1,9 @@
 //! The order for other agreed settings. The next configuration has them.
 
+use smr_genesis::parameters::settings::AgreedSettings;
+use smr_genesis::signed;
+
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::parameters::settings::AgreedSettings;
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-SETTINGS-V1";

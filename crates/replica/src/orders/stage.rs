@@ -1,9 +1,9 @@
 //! The order for a release without a stop; see [`crate::staging`].
 
+use smr_genesis::signed;
 use smr_state::MIGRATION_NAME_BYTES_MAX;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 use crate::state::programs::BUILDS_MAX;
 use crate::state::staging::StagePlan;
 

@@ -8,10 +8,10 @@
 //! | the time of the last checkpoint | is that of the one which follows the order |
 //! | endpoint certificates | keep ascending dates, since clients ignore an earlier one |
 
+use smr_genesis::signed;
 use smr_wire::Timestamp;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 signed! {
     tag = "SMRCLOUD-SET-TIME-V1";

@@ -1,9 +1,9 @@
 //! The order to retry, cancel or park timers.
 
 use smr_exec::host::timers::TimerChange;
+use smr_genesis::signed;
 
 use super::{Applied, Genesis, Kind, SystemState};
-use crate::signed::signed;
 
 /// Most bytes of an encoded change, so that its order fits into a system entry.
 pub const CHANGE_BYTES_MAX: usize = 8 << 10;

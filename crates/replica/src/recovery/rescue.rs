@@ -16,10 +16,10 @@
 //!   the others do not know, so the next slot lies far above, as [after a restore](crate::restore).
 
 use smr_crypto::Digest;
+use smr_genesis::genesis::Genesis;
+use smr_genesis::membership::reconfiguration::Reconfiguration;
 use smr_wire::Timestamp;
 
-use crate::genesis::Genesis;
-use crate::membership::reconfiguration::Reconfiguration;
 use crate::recovery::restore::{far_above, skip_lost_orders};
 use crate::state::sessions::LogPosition;
 use crate::state::staging::Cancellation;

@@ -14,10 +14,10 @@
 
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
 use smr_crypto::{Digest, IdentityKey};
+use smr_genesis::genesis::Genesis;
 use smr_state::{Chunk, Section};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::genesis::Genesis;
 use crate::state::snapshot::Snapshot;
 use crate::state::staging::Cancellation;
 use crate::state::system::{SystemState, history_after};

@@ -1,104 +1,69 @@
-//! Checkpoints of this replica, from the application's state to the certificate; see [`crate::checkpoint`].
+//! Checkpoints of this replica, from the application's state to the disk; see [`crate::checkpoint`].
+
+use std::sync::Arc;
 
 use smr_consensus::checkpoint::CheckpointCertificate;
-use smr_consensus::{EngineEvent, Record};
+use smr_consensus::{EngineEvent, Protocol, Record};
+use smr_crypto::Signature;
 use smr_state::Taken;
-use smr_wire::{Slot, Timestamp};
+use smr_wire::{ReplicaId, Slot, Timestamp};
 
 use super::Replica;
 use crate::interface::effect::{Effect, Observation};
-use crate::interface::status::Flaw;
-use crate::interface::vitals::{MistakeVitals, StagingVitals, Vitals};
+use crate::interface::message::PeerMessage;
+use crate::interface::status::{Flaw, Halt};
+use crate::parts::finishing::MARKERS;
+use crate::parts::health::Restoring;
 use crate::state::snapshot::Snapshot;
 use crate::state::state_size::StateSize;
 
 impl Replica {
-    /// The figures on checkpoints and the agreed time. The runtime adds those of disk and application.
-    pub fn vitals(&self, clock: Timestamp) -> Vitals {
-        let (pairing, inherited) = self.handover.report();
-        Vitals {
-            pairing,
-            inherited,
-            staging: Some(StagingVitals {
-                order: self.system.staging.order,
-                is_under_way: self.system.staging.staged.is_some(),
-                cancelled: self.system.staging.cancelled.clone(),
-                rows: 0,
-            }),
-            purges: self.purges(),
-            primary_move: self.primary_choice.reason(),
-            checkpoint_wait_ms: self.checkpoints.waited_periods() * self.config.repeat_ms,
-            timer_order: (self.system.timers.order, self.system.timers.order_digest),
-            is_changing_timers: self.is_changing_timers(),
-            is_log_full: self.system.slot.since(self.checkpoints.stable())
-                >= self.config.consensus.log_slots_max,
-            mistakes: MistakeVitals::of(&self.system.confirmation, clock.max(self.system.time)),
-            is_reversed: Some(self.system.programs.rests_since(self.finishing.reversal)),
-            are_votes_split: self.checkpoints.are_votes_split(&self.local.group),
-            adoption: (self.system.adoption.order, self.system.adoption.slot),
-            state_bytes: self.system.size.bytes(),
-            agreed_time: self.system.time,
-            time_ahead_ms: self.system.time.since(clock),
-            skew_max_ms: self.config.consensus.skew_max_ms,
-            ..Vitals::default()
-        }
-    }
-
     /// Asks the application for its state after `slot`. No later slot is admitted until it has answered.
     pub(super) fn begin_checkpoint(&mut self, slot: Slot) {
-        self.draining = Some(slot);
-        self.since_checkpoint = 0;
-        self.system.programs.note_checkpoint(slot);
-        let was_switching = self.system.staging.switches_after().is_some();
-        self.system.staging.note_checkpoint(slot, self.system.steady_time());
-        self.system.web.logins.expire(self.system.time);
+        self.slots.begin_draining(slot);
+        self.cx.system.programs.note_checkpoint(slot);
+        let was_switching = self.cx.system.staging.switches_after().is_some();
+        self.cx.system.staging.note_checkpoint(slot, self.cx.system.steady_time());
+        self.cx.system.web.logins.expire(self.cx.system.time);
         if was_switching {
             self.leave_cancelled_program();
         }
         self.finishing.note_cut(slot);
-        self.adopting.note_checkpoint(slot, self.system.adoption.source());
+        self.adopting.note_checkpoint(slot, self.cx.system.adoption.source());
         // Otherwise the replica may still have to go back.
         if !self.confirming.has_pending() {
-            self.take_snapshot(slot);
+            self.releases.take_snapshot(slot, &self.health, &mut self.cx);
         }
-    }
-
-    pub(super) fn take_snapshot(&mut self, slot: Slot) {
-        if self.swapping.is_due() || self.lacks_state() {
-            return;
-        }
-        self.bring_up_to(slot);
-        self.effects.push(Effect::Checkpoint { slot, strategy: self.config.checkpoints });
     }
 
     /// Continues with the application's state after `slot`. All slots up to it are executed, and no later one
     /// is admitted.
     pub(super) fn on_checkpointed(&mut self, slot: Slot, state: Result<Taken, String>) {
-        if self.draining != Some(slot) {
+        if self.slots.draining() != Some(slot) {
             return;
         }
-        assert!(self.executed == slot, "a state after {slot}, but executed is {}", self.executed);
-        self.draining = None;
+        assert!(self.executed() == slot, "a state after {slot}, but executed is {}", self.executed());
+        self.slots.end_draining();
         let application = match state {
             Ok(state) => state,
             Err(why) => return self.heal(Flaw::NoState(slot, why)),
         };
-        self.system.size = StateSize::new(&self.system, application.state_bytes());
-        self.system.idempotency.seal(slot, self.system.steady_time());
-        self.system.advance_purge(&self.config);
-        if !self.is_silent() {
+        self.cx.system.size = StateSize::new(&self.cx.system, application.state_bytes());
+        self.cx.system.idempotency.seal(slot, self.cx.system.steady_time());
+        self.cx.system.advance_purge(&self.cx.config);
+        if !self.health.is_silent() {
             // A vote promises to serve all decisions up to the slot, so they must be on disk first. The
             // others may drop them after the vote.
-            self.persist(Record::Reached(slot));
-            let (turn, system) = (self.turn, Box::new(self.system.clone()));
-            self.effects.push(Effect::Chunk { slot, turn, system, application });
+            self.cx.persist(Record::Reached(slot));
+            let (turn, system) = (self.health.state_turn(), Box::new(self.cx.system.clone()));
+            self.cx.effects.push(Effect::Chunk { slot, turn, system, application });
         }
         self.admit_decided();
     }
 
     /// Votes for the snapshot after `slot`, unless a later checkpoint is stable already.
     pub(super) fn on_chunked(&mut self, slot: Slot, turn: u64, state: Result<Snapshot, String>) {
-        if self.is_silent() || turn != self.turn || slot <= self.checkpoints.stable() {
+        if self.health.is_silent() || turn != self.health.state_turn() || slot <= self.checkpoints.stable() {
             return;
         }
         let image = match state {
@@ -107,19 +72,19 @@ impl Replica {
         };
         self.checkpoints.keep(slot, image);
         self.vote_for(slot);
-        if let Some(certificate) = self.checkpoints.certified(&self.local.group) {
+        if let Some(certificate) = self.checkpoints.certified(&self.cx.local.group) {
             self.settle_checkpoint(certificate);
         }
     }
 
     /// Votes for the stored snapshot after `slot`, unless it rests on a replay that differs.
     pub(super) fn vote_for(&mut self, slot: Slot) {
-        if !self.votes_for_own(slot) || self.replaying.defers_vote(slot) {
+        if !self.adopting.votes_for_own(slot, &self.cx) || self.replaying.defers_vote(slot) {
             return;
         }
-        if let Some(vote) = self.checkpoints.vote(slot, &self.local) {
-            self.note_checkpoint_vote(slot);
-            self.broadcast(vote);
+        if let Some(vote) = self.checkpoints.vote(slot, &self.cx.local) {
+            self.storage.note_checkpoint_vote(slot);
+            self.cx.broadcast(vote);
         }
     }
 
@@ -132,14 +97,14 @@ impl Replica {
             return;
         }
         self.repair_from(&certificate);
-        if self.healing.is_some() || self.executes_again() {
-            self.inbox.push_back(EngineEvent::Stable(certificate));
+        if self.is_healing() || self.health.executes_again() {
+            self.cx.inbox.push_back(EngineEvent::Stable(certificate));
             return;
         }
         // The checkpoint lies ahead. This replica will reach it by execution or transfer. Until then, only
         // the ordering notes it.
         let Some(own) = self.checkpoints.own_digest(checkpoint.slot) else {
-            self.inbox.push_back(EngineEvent::Stable(certificate));
+            self.cx.inbox.push_back(EngineEvent::Stable(certificate));
             return;
         };
         if own != checkpoint.digest {
@@ -148,15 +113,176 @@ impl Replica {
                 return self.replace_state(Flaw::Diverged(checkpoint.slot), checkpoint.slot);
             }
             let (slot, certified) = (checkpoint.slot, checkpoint.digest);
-            self.report(Observation::Diverged { slot, certified, own });
+            self.cx.report(Observation::Diverged { slot, certified, own });
             self.heal(Flaw::Diverged(slot));
             return;
         }
-        certificate.votes.iter().for_each(|(author, _)| self.shares.forgive(*author));
-        self.admitted.retain(|(admitted, _)| *admitted > checkpoint.slot);
+        self.replies.forgive_voters(&certificate);
+        self.slots.forget_admitted(checkpoint.slot);
         self.checkpoints.stabilise(certificate);
-        self.initial = Vec::new();
-        self.report(Observation::Stable(checkpoint.slot));
+        self.storage.set_initial(Vec::new());
+        self.cx.report(Observation::Stable(checkpoint.slot));
         self.keep_newest();
+    }
+
+    /// Whether this replica stands still until its snapshots are on disk, or soon will.
+    pub fn awaits_snapshot(&self) -> bool {
+        let is_fetched = self.handover.copied(&self.keys).is_some()
+            || matches!(self.health.restoring(), Some(Restoring::Keeping { .. }));
+        let ends = self.cx.system.configurations.barrier().is_some() || self.cx.is_at_the_end();
+        is_fetched || ends || self.releases.replaces_process(&self.cx)
+    }
+
+    /// Writes the last stable snapshot to disk, unless another one is being written.
+    pub(super) fn keep_newest(&mut self) {
+        let last = self.storage.kept();
+        if !self.storage.is_keeping()
+            && let Some((certificate, image)) = self.checkpoints.newest(last)
+        {
+            // With this snapshot, the replica would end after a restart. The others may need its vote again.
+            if self.leaves_with(&certificate) {
+                return self.on_stable(certificate);
+            }
+            self.storage.begin_keeping(certificate.clone());
+            self.cx.effects.push(Effect::Keep { certificate, image });
+        }
+    }
+
+    /// Continues after the snapshot of `slot` was written to disk.
+    pub(super) fn on_kept(&mut self, slot: Slot) {
+        self.storage.note_kept(slot);
+        if let Some((certificate, image)) = self.health.take_fetched(slot) {
+            self.restore_fetched(certificate, image);
+        }
+        self.on_copy_kept(slot);
+        let under_way = self.storage.end_keeping(slot);
+        if let Some(certificate) = under_way {
+            self.on_stable(certificate);
+            // Keep the records between the two snapshots, in case the newer one turns out to be damaged.
+            let before = self.storage.kept_before();
+            let standing =
+                self.engine().standing().into_iter().map(|record| self.cx.written(record)).collect();
+            self.cx.effects.push(Effect::Prune { slot: before, standing });
+            self.keep_newest();
+            self.advance_keys();
+        }
+    }
+
+    /// Handles a snapshot that could not be written, since part of it changed in memory. A fetched snapshot
+    /// is repaired by fetching that part again. Otherwise the replica's own state is in the same memory, and
+    /// wrong as well.
+    pub(super) fn on_not_kept(&mut self, slot: Slot, why: String) {
+        self.storage.end_keeping(slot);
+        match self.health.take_fetched(slot) {
+            Some((_, image)) => {
+                self.fetch_again(slot, &image, why);
+            }
+            None => {
+                if self.handover.copied(&self.keys).is_some() {
+                    return self.on_copy_not_kept();
+                }
+                self.heal(Flaw::NoState(slot, why));
+            }
+        }
+    }
+}
+
+// Checkpoints on demand; see `parts/finishing/checkpoint_on_demand.rs`.
+impl Replica {
+    /// A checkpoint after this slot or a later one covers every command that was acknowledged before the last
+    /// order to take a checkpoint. `None` until that is known.
+    pub fn marked(&self) -> Option<Slot> {
+        self.finishing.marked()
+    }
+
+    /// The certified snapshot after `slot`, or the newest one if that is not stored.
+    pub fn certified(&self, slot: Slot) -> Option<(CheckpointCertificate, Arc<Snapshot>)> {
+        self.checkpoints.offer(Slot(0), Some(slot))
+    }
+
+    pub(super) fn on_checkpoint_asked(&mut self, clock: Timestamp) {
+        // Later markers have higher numbers than all that this replica has offered so far. After a restart it
+        // may not know these yet, and meet them only while it catches up. So the numbers follow the clock.
+        self.finishing.want_marker(clock, &self.cx);
+        self.open_slots(MARKERS);
+    }
+}
+
+// Adoption; see `parts/adopting.rs`.
+impl Replica {
+    /// Ends a period.
+    pub(super) fn tick_adopting(&mut self) {
+        self.adopting.forget_stable_sources(&view!(self));
+        if !self.health.is_silent() && !self.replaying.withholds_votes() {
+            self.endorse_sources();
+            if self.adopting.offers_own_state(&view!(self), &mut self.cx) {
+                self.ordering.extend_log();
+            }
+        }
+    }
+
+    /// Endorses the votes for checkpoints that this replica has reached, and asks for their certificate.
+    fn endorse_sources(&mut self) {
+        let awaited = self.adopting.awaited_sources(&view!(self), &self.cx);
+        let Some(&(first, _)) = awaited.first() else { return };
+        for (slot, source) in awaited {
+            if let Some(checkpoint) =
+                self.checkpoints.vote_of(source, slot).filter(|_| source != self.cx.local.me)
+            {
+                let signature = self.cx.local.sign(&checkpoint.statement(&self.cx.local.group));
+                self.storage.note_checkpoint_vote(slot);
+                self.cx.send(source, PeerMessage::CheckpointVote { checkpoint, signature });
+            }
+        }
+        self.cx.broadcast(PeerMessage::HistoryQuery { first, digests: Vec::new() });
+    }
+}
+
+// A replica that resumes from a converted snapshot; see `crate::Found::checkpoint`. The certificate covers
+// the stored bytes, so it proves the slot to the ordering, but the converted state to no peer.
+//
+// ```text
+//   converted state: executed, never served --Repair--> a checkpoint follows --> n-f votes --> served
+// ```
+//
+// The log decides on that checkpoint, not the conversion. So a stored log gives the same results after the
+// converted state as after the stored one.
+impl Replica {
+    /// Whether the state of the stable checkpoint is not the one that its certificate covers.
+    pub(super) fn is_converted(&self) -> bool {
+        let stable = self.checkpoints.stable();
+        self.checkpoints.image(stable).is_some() && self.checkpoints.certified_image(stable).is_none()
+    }
+
+    /// Ends a period. Asks for the first checkpoint after a conversion, also while the application rests.
+    pub(super) fn tick_converted(&mut self) {
+        let is_last = self.cx.system.size.slot() == self.checkpoints.stable();
+        let may_ask = self.cx.offline.is_none() && self.health.has_own_state() && !self.cx.reserves_next();
+        if is_last && may_ask && self.is_converted() {
+            self.slots.ask_for_repair(&mut self.cx);
+        }
+    }
+}
+
+// A disk that was set back; see `parts/storage/rollback_detection.rs`.
+impl Replica {
+    /// Halts if `certificate` contains a vote that the store of this replica has lost. Returns whether it
+    /// does.
+    pub(super) fn has_forgotten(&mut self, certificate: &CheckpointCertificate) -> bool {
+        let (slot, group) = (certificate.checkpoint.slot, &self.cx.local.group);
+        // Earlier votes may be those of an earlier incarnation.
+        let is_present = self.cx.local.votes && slot > self.transition.began_after();
+        let may_have = slot > self.storage.last_known_vote() && is_present && group.is_bound_by_disk();
+        let statement = certificate.checkpoint.statement(group);
+        // The successor of a replaced replica has the same number.
+        let is_own = |(author, signature): &(ReplicaId, Signature)| {
+            *author == self.cx.local.me
+                && group.signed_by(*author, &statement, signature, &self.cx.local.verifier)
+        };
+        let has_forgotten = may_have && certificate.votes.iter().any(is_own);
+        if has_forgotten {
+            self.halt(Halt::SetBack(slot));
+        }
+        has_forgotten
     }
 }

@@ -2,10 +2,10 @@
 //! `docs/internals/confirmation.md`.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_genesis::genesis::Genesis;
 use smr_wire::client::FaultModel;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::genesis::Genesis;
 use crate::state::system::{Applied, SystemState};
 
 /// Time for which a replica that has offered its state is the source, in ms of agreed time.
@@ -85,10 +85,10 @@ impl SystemState {
 mod tests {
     use smr_consensus::ProtocolName;
     use smr_crypto::Digest;
+    use smr_genesis::genesis::FirstConfiguration;
 
     use super::*;
     use crate::common::{ADMINISTRATOR, genesis, key};
-    use crate::genesis::FirstConfiguration;
     use crate::state::programs::{Begins, Release};
     use crate::{Adopt, Order};
 

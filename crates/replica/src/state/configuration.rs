@@ -22,19 +22,19 @@ use std::collections::BTreeMap;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_consensus::{Barrier, Group, ProtocolName};
-use smr_crypto::dkg::{Assurance, Setup};
-use smr_crypto::{Digest, PublicKey};
+use smr_crypto::PublicKey;
+use smr_crypto::dkg::Setup;
+use smr_genesis::genesis::{Genesis, Member, ceremony_among};
+use smr_genesis::membership::readmission_certificate::ReadmissionCertificate;
+use smr_genesis::membership::reconfiguration::{Membership, Misfit, Reconfiguration};
+use smr_genesis::membership::restart_certificate::RestartCertificate;
+use smr_genesis::membership::zone::ZoneReadmission;
+use smr_genesis::parameters::config::Config;
+use smr_genesis::parameters::scheduling::Scheduling;
+use smr_genesis::parameters::settings::{AgreedSettings, CERTIFIED_REPLIES, CONFIRM};
 use smr_wire::client::{Contact, Endpoints, FaultModel};
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, ServiceId, Slot, Timestamp};
 
-use crate::genesis::{Genesis, Member};
-use crate::membership::readmission_certificate::ReadmissionCertificate;
-use crate::membership::reconfiguration::{Membership, Misfit, Reconfiguration};
-use crate::membership::restart_certificate::RestartCertificate;
-use crate::membership::zone::ZoneReadmission;
-use crate::parameters::config::Config;
-use crate::parameters::scheduling::Scheduling;
-use crate::parameters::settings::{AgreedSettings, CERTIFIED_REPLIES, CONFIRM};
 use crate::state::sessions::LogPosition;
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
@@ -87,23 +87,9 @@ impl Configuration {
         self.members.values().map(|member| member.incarnation)
     }
 
-    /// The rules for making the key shares of `epoch`, in `attempt`: threshold f+1, with n-f dealings and n-f
-    /// confirmations. So f absent replicas cannot block it, and f+1 correct replicas hold a share at the end.
-    ///
-    /// With trusted cores there are no confirmations, since cores deal correctly.
+    /// The rules for making the key shares of `epoch`, in `attempt`.
     pub fn ceremony(&self, service: ServiceId, epoch: Epoch, attempt: u32) -> Setup {
-        let group = self.group(service);
-        let enough = u16::try_from(group.available()).expect("a group has fewer members");
-        Setup {
-            context: Digest::of_value("SMRCLOUD-CEREMONY-V1", &(service, epoch, attempt)),
-            threshold: self.faults + 1,
-            encryption_keys: self.members.values().map(|member| member.encryption).collect(),
-            dealings: enough,
-            assurance: match group.model {
-                FaultModel::Hybrid => Assurance::Attested,
-                FaultModel::Byzantine | FaultModel::Crash => Assurance::Confirmed(enough),
-            },
-        }
+        ceremony_among(&self.group(service), self.members.values(), epoch, attempt)
     }
 
     /// Whether `replica`, with this identity key, is a member.
@@ -160,18 +146,6 @@ impl Configuration {
     /// The settings on which the replicas agree.
     pub fn config(&self, genesis: &Genesis) -> Config {
         genesis.config.in_configuration(&self.agreed.settings)
-    }
-}
-
-impl Genesis {
-    /// The voters of the first configuration.
-    pub fn group(&self) -> Group {
-        Configuration::first(self).group(self.service())
-    }
-
-    /// The rules of the first key generation in `attempt`.
-    pub fn ceremony(&self, attempt: u32) -> Setup {
-        Configuration::first(self).ceremony(self.service(), Epoch(1), attempt)
     }
 }
 
@@ -378,9 +352,10 @@ fn drain_slots(genesis: &Genesis) -> u64 {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use smr_genesis::membership::zone::ZoneGrant;
+
     use super::*;
     use crate::common::{genesis, key};
-    use crate::membership::zone::ZoneGrant;
 
     /// A readmission certificate, signed by `by`, for the incarnation with the key of `seed`.
     pub(crate) fn readmission(
@@ -515,5 +490,24 @@ pub(crate) mod tests {
         configurations.restart(&certificate);
         assert_eq!((configurations.number(), configurations.barrier()), (ConfigurationNumber(1), None));
         assert_eq!(incarnations(&configurations), cores);
+    }
+
+    #[test]
+    fn a_restart_certificate_is_signed_by_the_administrator_and_names_each_core_once() {
+        let genesis = genesis(ProtocolName::Ebawa, 1);
+        let counts = |by, seeds: &[u8]| {
+            let cores = seeds.iter().map(|seed| key(*seed).public()).collect();
+            let certificate =
+                RestartCertificate::sign(&key(by), genesis.service(), ConfigurationNumber(0), Slot(7), cores);
+            let other = RestartCertificate { slot: Slot(8), ..certificate.clone() };
+            assert!(
+                !other.verify(genesis.service(), &genesis.administrator),
+                "it was signed for another slot"
+            );
+            Configuration::first(&genesis).may_restart(&certificate, genesis.service())
+        };
+        assert!(counts(99, &[50, 21, 52]));
+        assert!(!counts(1, &[50, 21, 52]), "signed by a replica");
+        assert!(!counts(99, &[50, 21, 50]), "two replicas have the same");
     }
 }

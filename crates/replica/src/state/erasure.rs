@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::dkg::{EncryptionKey, Resharing};
+use smr_genesis::genesis::Genesis;
 use smr_wire::{Epoch, ReplicaId, Timestamp};
 
-use crate::genesis::Genesis;
 use crate::state::system::SystemState;
 
 /// Age after which a [`NextKey`] has no effect, in units of `skew_max_ms`.
@@ -118,10 +118,10 @@ impl SystemState {
 mod tests {
     use smr_consensus::ProtocolName;
     use smr_crypto::threshold::{GroupKey, ServiceKey};
+    use smr_genesis::membership::reconfiguration::{Misfit, Reconfiguration};
 
     use super::*;
     use crate::common::{genesis, key, secrets};
-    use crate::membership::reconfiguration::{Misfit, Reconfiguration};
 
     const NOW: Timestamp = Timestamp(1_000_000);
 

@@ -33,8 +33,9 @@ use smr_wire::{ClientId, Outcome, Refusal, Slot, Timestamp};
 
 use self::journal::{Journal, Record};
 pub(crate) use self::usage::Share;
+use smr_genesis::parameters::config::Config;
+
 use self::usage::Usage;
-use crate::parameters::config::Config;
 use crate::state::sections;
 use crate::state::sessions::bytes_of;
 

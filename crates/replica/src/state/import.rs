@@ -2,10 +2,10 @@
 //! no order and no state.
 
 use smr_exec::HostCommand;
+use smr_genesis::signed;
 use smr_state::import::{GRANTED, HEAD, Request};
 use smr_wire::{ClientId, ServiceId, Timestamp, encode};
 
-use crate::signed::signed;
 use crate::state::system::SystemState;
 
 /// The time for which a new grant is valid. It cannot be revoked, except with the key of the administrator.

@@ -5,8 +5,8 @@
 //! them, and signs a *release* that names the next one:
 //!
 //! ```text
-//!   old program: takes no more commands, checkpoint after slot s            replica/program_end.rs
-//!   new program: restores it, orders slots, and executes nothing            replica/program.rs
+//!   old program: takes no more commands, checkpoint after slot s            parts/finishing.rs
+//!   new program: restores it, orders slots, and executes nothing            parts/releases.rs
 //!     <- Release (administrator: "program p, after s")                      from any replica into the log
 //!   slot r: program p executes from slot r+1 on, with the state after s
 //! ```
@@ -23,9 +23,8 @@ use std::fmt;
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_genesis::signed;
 use smr_wire::Slot;
-
-use crate::signed::signed;
 
 /// Most releases that the state lists. Only the last one matters for execution.
 const LISTED_MAX: usize = 8;

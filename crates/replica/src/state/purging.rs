@@ -5,7 +5,7 @@
 //!     --> mark:  notes the replies that the state has
 //!     --> wait:  until no client repeats their calls any more
 //!     --> scrub: drops these replies, in batches
-//!     --> each replica erases its files from before that checkpoint          replica/purging.rs
+//!     --> each replica erases its files from before that checkpoint          parts/upkeep/purging.rs
 //! ```
 //!
 //! The state takes each step at a checkpoint, when all admitted slots have ended. A busy service has them
@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
+use smr_genesis::parameters::config::{Config, IDLE_MS};
 use smr_wire::{Slot, Timestamp};
 
-use crate::parameters::config::{Config, IDLE_MS};
 use crate::state::sessions::StoredReplies;
 use crate::state::staging::Cancellation;
 use crate::state::system::SystemState;

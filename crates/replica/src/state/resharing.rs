@@ -16,11 +16,11 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::dkg::{Ceremony, EncryptionKey, NoShare, Resharing, Setup};
 use smr_crypto::threshold::KeyShare;
 use smr_crypto::{Digest, PublicKey};
+use smr_genesis::genesis::Genesis;
+use smr_genesis::membership::reconfiguration::Reconfiguration;
+use smr_genesis::membership::secrets::Secrets;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot};
 
-use crate::genesis::Genesis;
-use crate::membership::reconfiguration::Reconfiguration;
-use crate::membership::secrets::Secrets;
 use crate::state::configuration::Configuration;
 use crate::state::sessions::LogPosition;
 use crate::state::system::SystemState;

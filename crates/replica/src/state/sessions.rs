@@ -18,12 +18,12 @@ use std::sync::Arc;
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_consensus::batch::BATCH_ENTRIES_MAX;
 use smr_crypto::Digest;
+use smr_genesis::parameters::config::Config;
 use smr_state::{Chunk, Section};
 use smr_wire::client::CommandId;
 use smr_wire::{ClientId, Outcome, Refusal, RequestNumber, SessionId, Slot, Timestamp};
 
 use self::room::Use;
-use crate::parameters::config::Config;
 use crate::state::sections;
 use crate::state::shared::Shared;
 

@@ -13,9 +13,9 @@
 
 use std::collections::BTreeSet;
 
+use smr_genesis::parameters::config::Config;
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
-use crate::parameters::config::Config;
 use crate::state::system::SystemState;
 
 /// A state of at least this size gets a checkpoint when it has halved. The last snapshot keeps deleted

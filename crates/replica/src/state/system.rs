@@ -10,14 +10,14 @@ use smr_crypto::Digest;
 use smr_crypto::dkg::{self, Assurance, Ceremony, Outcome, Progress};
 use smr_crypto::threshold::GroupKey;
 use smr_exec::host::timers::TimerChange;
+use smr_genesis::genesis::Genesis;
+use smr_genesis::membership::readmission_certificate::ReadmissionCertificate;
+use smr_genesis::membership::reconfiguration::{Misfit, Reconfiguration};
+use smr_genesis::membership::zone::ZoneReadmission;
 use smr_wire::client::Endpoints;
 use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
-use crate::genesis::Genesis;
-use crate::membership::readmission_certificate::ReadmissionCertificate;
-use crate::membership::reconfiguration::{Misfit, Reconfiguration};
-use crate::membership::zone::ZoneReadmission;
 use crate::state::adoption::Adoption;
 use crate::state::configuration::{Configuration, Configurations};
 use crate::state::confirmation::{Confirm, Confirmation, Doubt};

@@ -27,7 +27,7 @@ impl Setting {
     }
 
     pub(super) fn of_replica() -> Result<Vec<Setting>, Trouble> {
-        Setting::all("replica::parameters::config", &Config::default())
+        Setting::all("genesis::parameters::config", &Config::default())
     }
 
     /// The fields of a struct that `module` declares. A nested `Config` has a table of its own.

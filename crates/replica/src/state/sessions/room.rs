@@ -10,10 +10,10 @@
 //! sessions must use all of them that often. A retired session still remembers what it executed.
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_genesis::parameters::config::Config;
 use smr_wire::{ClientId, Refusal, SessionId, Slot, Timestamp};
 
 use super::{LogPosition, Sessions};
-use crate::parameters::config::Config;
 
 /// Shortest time for which a session is active after its opening or a command, in ms of agreed time. A longer
 /// time helps slow clients. A replayed opening takes room for as long.

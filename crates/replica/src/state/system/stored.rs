@@ -3,9 +3,9 @@
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_genesis::parameters::FORMAT;
 
 use super::SystemState;
-use crate::parameters::FORMAT;
 
 /// Without sessions, keys and logins, which have sections of their own, and without the size, which follows
 /// from the chunks.

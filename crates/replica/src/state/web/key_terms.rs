@@ -3,11 +3,11 @@
 //! Anyone can be an anonymous visitor, and often a user. So these leave a quarter of the room to clients and
 //! API keys, and their lasting keys leave another quarter to the brief ones.
 
+use smr_genesis::parameters::config::Config;
 use smr_wire::idempotency::IdempotencyKey;
 use smr_wire::web::{BRIEF_MS_MAX, Denial, Identity, LIFE_MS_MAX, Once, Reason};
 use smr_wire::{ClientId, Timestamp, encode};
 
-use crate::parameters::config::Config;
 use crate::state::idempotency::Share;
 
 const USER_BYTES_MAX: u64 = 1 << 20;

@@ -1,0 +1,43 @@
+//! Watches the live size of the state, and votes for a checkpoint; see [`crate::state_size`].
+
+use super::Upkeep;
+use crate::interface::effect::Effect;
+use crate::parts::context::Context;
+use crate::parts::view::View;
+use crate::state::state_size::Estimate;
+use crate::state::system::SystemCommand;
+
+impl Upkeep {
+    /// Measures after an executed slot, so that the state exceeds a limit by little.
+    pub(crate) fn watch_limit(&self, view: &View, cx: &mut Context) {
+        if cx.config.state_bytes_max > 0 && self.may_vote_on_size(view, cx) {
+            cx.effects.push(Effect::Measure);
+        }
+    }
+
+    /// Ends a period. A full pool may have dropped the vote.
+    pub(crate) fn tick_state_size(&mut self, view: &View, cx: &mut Context) {
+        self.has_offered_size = false;
+        if cx.system.size.is_watched(&cx.config) && self.may_vote_on_size(view, cx) {
+            cx.effects.push(Effect::Measure);
+        }
+    }
+
+    pub(crate) fn on_growth(&mut self, growth: Option<i64>, view: &View, cx: &mut Context) {
+        let unmeasured =
+            Estimate::Unmeasured { time: cx.system.time, log_bytes: view.slots.bytes_since_checkpoint() };
+        let estimate = growth.map_or(unmeasured, Estimate::Growth);
+        if self.may_vote_on_size(view, cx) && cx.system.size.is_outdated(estimate, &cx.config) {
+            self.has_offered_size = true;
+            view.slots.offer_system(&SystemCommand::Resized { last: cx.system.size.slot() }, cx);
+        }
+    }
+
+    /// A replica votes once in a period. Otherwise a state at its limit could get a checkpoint in each slot.
+    /// The last slots of a configuration are reserved, and end with a checkpoint anyway.
+    fn may_vote_on_size(&self, view: &View, cx: &Context) -> bool {
+        let has_voted = self.has_offered_size || cx.system.size.has_voted(cx.local.me);
+        let is_busy = view.slots.is_draining() || cx.reserves_next();
+        !(has_voted || is_busy || view.health.is_silent() || view.takes_no_commands(cx))
+    }
+}
