@@ -15,7 +15,7 @@
 //! - `--seed SEED` runs only this seed. The exit code is the result.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../crates/sim/tests/store/campaign/mod.rs"]
+#[path = "../crates/tools/sim/tests/store/campaign/mod.rs"]
 mod store;
 
 use std::process::{Command, ExitCode};

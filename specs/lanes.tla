@@ -1,5 +1,5 @@
 ------------------------------- MODULE lanes -------------------------------
-(* Ordering by lanes, as crates/consensus/src/lanes builds it, for three replicas of which one may fail.              *)
+(* Ordering by lanes, as crates/replication/consensus/src/lanes builds it, for three replicas of which one may fail.              *)
 (*                                                                                                                   *)
 (*   Propose = the leader's vote -> Endorse = the others' -> f+1 votes decide -> Learn                                *)
 (*   Leave = the core's report -> Open = f+1 of them -> Acknowledge -> f+1 of those: Install                          *)

@@ -1,6 +1,6 @@
 ---------------------------- MODULE lanes_trace ----------------------------
 (* Whether a run of the simulator is a behaviour of `lanes`. `trace_data` is written by the example `lanes_trace` of         *)
-(* crates/sim: what the replicas said, in order, each for the first time. What a replica does unseen (it learns a             *)
+(* crates/tools/sim: what the replicas said, in order, each for the first time. What a replica does unseen (it learns a             *)
 (* decision, it begins a view) is its own affair until it says something next, so it happens right before that.             *)
 EXTENDS lanes, trace_data
 

@@ -9,9 +9,9 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use smr_commands::{Arguments, Call, DroppedFields, Others};
 use smr_exec::declared::{Declared, Executing};
 use smr_exec::{Context, Origin};
+use smr_schema::{Arguments, Call, DroppedFields, Others};
 use smr_state::Stream;
 use smr_wire::web::Allow;
 
@@ -58,7 +58,7 @@ use schemas::Schemas;
 /// ```
 pub struct Commands<A> {
     outline: Outline,
-    declared: smr_commands::Commands,
+    declared: smr_schema::Commands,
     handlers: Vec<Erased<A>>,
     fallback: Option<Erased<A>>,
     dropped: DroppedFields,
@@ -102,7 +102,7 @@ impl<A: Sync + 'static> Commands<A> {
     pub fn allow_stream<T: JsonSchema + ?Sized>(mut self, stream: &Stream<T>, allow: Allow) -> Commands<A> {
         stream.expose(allow.clone());
         let (name, event_schema) = (stream.name().to_owned(), String::new());
-        self.outline.streams.push((smr_commands::Stream { name, allow, event_schema }, Schemas::of::<T>));
+        self.outline.streams.push((smr_schema::Stream { name, allow, event_schema }, Schemas::of::<T>));
         Commands { declared: self.outline.checked(), ..self }
     }
 
@@ -145,7 +145,7 @@ impl<A: Sync> Declared<A> for Commands<A> {
     }
 
     fn check(&self, command: &[u8], origin: Origin) -> Result<(), String> {
-        let smr_commands::Meaning::Call(call) = self.declared.read(command, origin.into())? else {
+        let smr_schema::Meaning::Call(call) = self.declared.read(command, origin.into())? else {
             return Ok(());
         };
         let (handler, input) = self.handler_of(call);
@@ -156,13 +156,13 @@ impl<A: Sync> Declared<A> for Commands<A> {
 impl<A> Commands<A> {
     fn handler_of(&self, call: Call) -> (&Erased<A>, Vec<u8>) {
         match (call.handler, call.arguments) {
-            (smr_commands::Handler::Fallback(command), _) => {
+            (smr_schema::Handler::Fallback(command), _) => {
                 (self.fallback.as_ref().expect("other commands are passed only to a fallback"), command)
             }
-            (smr_commands::Handler::Command(index), Arguments::Typed(object)) => {
+            (smr_schema::Handler::Command(index), Arguments::Typed(object)) => {
                 (&self.handlers[index as usize], object.into_bytes())
             }
-            (smr_commands::Handler::Command(index), Arguments::Words(_)) => {
+            (smr_schema::Handler::Command(index), Arguments::Words(_)) => {
                 (&self.handlers[index as usize], Vec::new())
             }
         }
@@ -178,7 +178,7 @@ impl<A> fmt::Debug for Commands<A> {
 /// One of the [`Commands`] of the application `A`.
 #[must_use]
 pub struct Command<A> {
-    declared: smr_commands::Command,
+    declared: smr_schema::Command,
     add_types: AddTypes,
     handler: Erased<A>,
 }
@@ -194,7 +194,7 @@ impl<A: Sync + 'static> Command<A> {
         I: DeserializeOwned + JsonSchema + 'static,
         O: Serialize + JsonSchema + 'static,
     {
-        let declared = smr_commands::Command { usage: usage.to_owned(), ..smr_commands::Command::default() };
+        let declared = smr_schema::Command { usage: usage.to_owned(), ..smr_schema::Command::default() };
         Command { declared, add_types: Schemas::add_types::<I, O>, handler: handler::typed(handler) }
     }
 

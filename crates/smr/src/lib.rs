@@ -132,14 +132,14 @@ pub use smr_exec::declared::{Declared, Origin};
 #[cfg(feature = "service")]
 pub use smr_exec::{Application, Context, Rng, TimerError, TimerView, Unavailable, User};
 #[cfg(feature = "service")]
+pub use smr_scheduler::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};
+#[cfg(feature = "service")]
 pub use smr_state::{
     Cell, Counter, Index, Migration, Page, Paging, PagingError, Query, Sequence, State, Stream,
     StreamOptions, Table,
 };
 #[cfg(feature = "service")]
 pub use smr_state::{RestoreError, Timer, TimerState, text};
-#[cfg(feature = "service")]
-pub use smr_uds::{Barrier, Condvar, Mutex, RwLock, Semaphore, advance, spawn, yield_now};
 
 /// The whole `main` of a program that serves the application `name`. `make` creates a new instance of the
 /// application. A service description names the program, and `smrcloud try` takes it as its command.

@@ -202,7 +202,7 @@ impl<A: Application> Service<A> {
     /// # Panics
     /// As [`Service::call`].
     pub fn call_named_as(&mut self, caller: ClientId, verb: &str, object: &str) -> Reply {
-        self.call_as(caller, smr_commands::form::named(verb, object))
+        self.call_as(caller, smr_schema::form::named(verb, object))
     }
 
     /// Executes a command of this client or [visitor](Service::sign_in), which [`smr_exec::Context::caller`]

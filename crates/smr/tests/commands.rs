@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smr::testing::{Reply, Service};
 use smr::{Application, Command, Commands, Context, Declared, Origin, Refusal, State, Table};
-use smr_commands::{Catalog, form};
+use smr_schema::{Catalog, form};
 
 struct Hall {
     state: State,

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 use smr_admin::{Answer, AnyRequest, Mode};
-use smr_cloud::logs::Line;
+use smr_orchestrator::logs::Line;
 use smr_wire::ReplicaId;
 use tempfile::NamedTempFile;
 

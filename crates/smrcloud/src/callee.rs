@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use smr_builtins::Builtin;
-use smr_cloud::needs_help;
 use smr_machines::ProviderError;
+use smr_orchestrator::needs_help;
 use smr_plan::planner::LIMITS;
 use smr_plan::{Application, ServiceName};
 use smr_records::record::Record;

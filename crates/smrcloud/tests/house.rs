@@ -21,7 +21,10 @@ const CRATE_LINES_MAX: usize = 25_000;
 /// The top-level modules of the large crates, in layers from the top. A module imports only from later
 /// layers.
 const LAYERS: &[(&str, &[&[&str]])] = &[
-    ("cloud", &[&["commands"], &["supervisor"], &["reconciler"], &["planner", "salvage"], &["inventory"]]),
+    (
+        "orchestrator",
+        &[&["commands"], &["supervisor"], &["reconciler"], &["planner", "salvage"], &["inventory"]],
+    ),
     (
         "replica",
         &[
@@ -58,14 +61,14 @@ const WITH_CIRCLES: &[&str] = &["node/src/admin", "replica/src/replica", "replic
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.
 const EDGES: &[&str] = &[
-    "uds/src/executor",
-    "client/src/connect",
-    "transport/src",
-    "docker/src",
-    "http/src",
-    "os/src",
-    "wire-fuzz/src/pins",
-    "wire-fuzz/src/runs",
+    "programs/scheduler/src/executor",
+    "access/client/src/connect",
+    "replication/transport/src",
+    "control/docker/src",
+    "base/http/src",
+    "base/os/src",
+    "tools/wire-fuzz/src/pins",
+    "tools/wire-fuzz/src/runs",
 ];
 
 const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
@@ -94,6 +97,19 @@ fn floors() -> BTreeMap<&'static str, u32> {
 
 fn crates() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("beside the other crates").to_path_buf()
+}
+
+/// The folders of all crates. All but `smr` and `smrcloud` are in the folder of their plane.
+fn folders() -> Vec<PathBuf> {
+    let below =
+        |dir: &Path| fs::read_dir(dir).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let of_plane =
+        |dir: PathBuf| if dir.join("Cargo.toml").exists() { vec![dir] } else { below(&dir).collect() };
+    below(&crates()).flat_map(of_plane).collect()
+}
+
+fn folder(name: &str) -> PathBuf {
+    folders().into_iter().find(|folder| folder.ends_with(name)).unwrap_or_else(|| panic!("no crate {name}"))
 }
 
 fn read(path: &Path) -> String {
@@ -160,7 +176,7 @@ fn the_code_map_fits_one_screen() {
 #[test]
 fn no_crate_is_too_large_without_its_tests() {
     for name in floors().into_keys() {
-        let (src, mut files) = (crates().join(name).join("src"), Vec::new());
+        let (src, mut files) = (folder(name).join("src"), Vec::new());
         sources(&src, &mut files);
         files.retain(|file| !file.strip_prefix(&src).is_ok_and(|it| it.to_string_lossy().contains("tests")));
         let lines: usize = files.iter().map(|file| without_tests(&read(file)).lines().count()).sum();
@@ -171,7 +187,7 @@ fn no_crate_is_too_large_without_its_tests() {
 #[test]
 fn only_smr_is_listed_as_stable() {
     let page = read(&crates().join("../docs/reference/stability.md"));
-    let is_listed = |name: &&str| page.contains(&format!("(../../crates/{name}/src/lib.rs)"));
+    let is_listed = |name: &&str| page.contains(&format!("/{name}/src/lib.rs)"));
     assert_eq!(Vec::from_iter(floors().into_keys().filter(is_listed)), ["smr"]);
 }
 
@@ -179,8 +195,7 @@ fn only_smr_is_listed_as_stable() {
 fn every_crate_stands_on_a_floor_and_imports_point_down() {
     let floors = floors();
     let mut seen = 0;
-    for entry in fs::read_dir(crates()).expect("the crates") {
-        let path = entry.expect("a readable entry").path();
+    for path in folders() {
         let name = path.file_name().and_then(|n| n.to_str()).expect("a name").to_string();
         let floor =
             *floors.get(name.as_str()).unwrap_or_else(|| panic!("crate {name} is not in the code map"));
@@ -203,7 +218,7 @@ fn every_crate_stands_on_a_floor_and_imports_point_down() {
 fn the_modules_of_a_folder_form_no_circle() {
     let mut found = BTreeMap::new();
     for name in floors().into_keys() {
-        for (folder, imports) in Imports::of(&crates().join(name).join("src")).in_circles() {
+        for (folder, imports) in Imports::of(&folder(name).join("src")).in_circles() {
             found.insert(format!("{name}/src/{folder}"), imports.join("\n"));
         }
     }
@@ -217,7 +232,7 @@ fn the_modules_of_a_folder_form_no_circle() {
 #[test]
 fn the_modules_of_the_large_crates_import_only_from_lower_layers() {
     for (name, layers) in LAYERS {
-        let imports = Imports::of(&crates().join(name).join("src"));
+        let imports = Imports::of(&folder(name).join("src"));
         let listed = layers.concat().into_iter().map(str::to_owned).collect();
         assert_eq!(imports.modules, listed, "the modules of {name}, and those in its layers");
         let upwards = imports.against(layers);
@@ -227,7 +242,7 @@ fn the_modules_of_the_large_crates_import_only_from_lower_layers() {
 
 #[test]
 fn clients_do_not_know_the_group() {
-    let manifest = read(&crates().join("client/Cargo.toml"));
+    let manifest = read(&folder("client").join("Cargo.toml"));
     let imports = own_dependencies(&manifest, |section| section.ends_with("dependencies"));
     for hidden in ["consensus", "replica", "node"] {
         assert!(!imports.contains(&hidden.to_string()), "client imports {hidden}");
@@ -235,9 +250,9 @@ fn clients_do_not_know_the_group() {
 }
 
 #[test]
-fn crypto_os_store_and_uds_know_nothing_of_replication() {
-    for name in ["crypto", "os", "store", "uds"] {
-        let manifest = read(&crates().join(name).join("Cargo.toml"));
+fn crypto_os_store_and_the_scheduler_know_nothing_of_replication() {
+    for name in ["crypto", "os", "store", "scheduler"] {
+        let manifest = read(&folder(name).join("Cargo.toml"));
         // `wire-fuzz` serves tests only.
         let mut imports = own_dependencies(&manifest, |section| section.ends_with("dependencies"));
         imports.retain(|import| import != "wire-fuzz");
@@ -261,8 +276,8 @@ fn the_planner_of_the_control_plane_names_no_socket_file_or_clock() {
         "RecordStore",
         "collection::",
     ];
-    let mut files = vec![crates().join("cloud/src/planner.rs")];
-    sources(&crates().join("cloud/src/planner"), &mut files);
+    let mut files = vec![folder("orchestrator").join("src/planner.rs")];
+    sources(&folder("orchestrator").join("src/planner"), &mut files);
     for file in &files {
         let code = without_tests(&read(file));
         let named = names.iter().find(|name| code.contains(*name));
@@ -277,7 +292,7 @@ fn below_the_edge_nothing_names_a_thread_a_socket_or_a_clock() {
     let mut checked = 0;
     for (name, floor) in floors() {
         let mut files = Vec::new();
-        sources(&crates().join(name).join("src"), &mut files);
+        sources(&folder(name).join("src"), &mut files);
         if floor >= floors()["node"] {
             files.retain(|file| file.to_string_lossy().contains("trial/src/interleavings"));
         }
@@ -303,11 +318,11 @@ fn only_the_simulated_edge_signs_with_a_hash() {
     let mut named = 0;
     for name in floors().into_keys() {
         let mut files = Vec::new();
-        sources(&crates().join(name), &mut files);
+        sources(&folder(name), &mut files);
         for file in files.iter().filter(|file| read(file).contains("Verifier::simulated(")) {
             let shown = file.strip_prefix(crates()).expect("below the crates").display().to_string();
-            let may = shown.starts_with("sim/")
-                || ["crypto/src/verifier.rs", "smrcloud/tests/house.rs"].contains(&&*shown);
+            let may = shown.starts_with("tools/sim/")
+                || ["replication/crypto/src/verifier.rs", "smrcloud/tests/house.rs"].contains(&&*shown);
             assert!(may, "{shown} makes a verifier that believes hashes");
             named += 1;
         }
@@ -328,7 +343,7 @@ fn no_crate_but_migrate_names_an_earlier_release_or_format() {
     let mut found = Vec::new();
     for name in floors().into_keys().filter(|name| *name != "migrate") {
         let mut files = Vec::new();
-        sources(&crates().join(name).join("src"), &mut files);
+        sources(&folder(name).join("src"), &mut files);
         for file in files.iter().filter(|file| !file.to_string_lossy().contains("tests")) {
             let code = without_tests(&read(file));
             let lines = code.lines().filter(|line| names_release(line) || compares_format(line));
@@ -342,7 +357,7 @@ fn no_crate_but_migrate_names_an_earlier_release_or_format() {
 fn only_the_edges_step_a_replica() {
     for name in floors().into_keys().filter(|name| !["node", "sim", "replica"].contains(name)) {
         let mut files = Vec::new();
-        sources(&crates().join(name).join("src"), &mut files);
+        sources(&folder(name).join("src"), &mut files);
         for file in files {
             let text = read(&file);
             // Other crates have types with this ending.
@@ -354,10 +369,10 @@ fn only_the_edges_step_a_replica() {
 
 #[test]
 fn plan_does_no_io() {
-    let manifest = read(&crates().join("plan/Cargo.toml"));
+    let manifest = read(&folder("plan").join("Cargo.toml"));
     assert!(!manifest.contains("tokio"), "plan imports a runtime");
     let mut files = Vec::new();
-    sources(&crates().join("plan/src"), &mut files);
+    sources(&folder("plan").join("src"), &mut files);
     for file in files {
         assert!(!read(&file).contains("std::fs"), "{} reads files", file.display());
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Left out: its text comes from `proto/`.
-const GENERATED: &str = "crates/proto/src/v1.rs";
+const GENERATED: &str = "crates/programs/proto/src/v1.rs";
 
 #[derive(Clone)]
 pub(crate) struct Line {

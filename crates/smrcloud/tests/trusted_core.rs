@@ -24,7 +24,7 @@ use smr_node::trusted::{
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, ReplicaId, ServiceId, Slot, View};
 
-#[path = "../../node/tests/common/swtpm.rs"]
+#[path = "../../replication/node/tests/common/swtpm.rs"]
 mod swtpm;
 use swtpm::Swtpm;
 

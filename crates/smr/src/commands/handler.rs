@@ -4,10 +4,10 @@ use std::any::Any;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use smr_commands::form::{self, Form};
-use smr_commands::json;
 use smr_exec::Context;
 use smr_exec::declared::Executing;
+use smr_schema::form::{self, Form};
+use smr_schema::json;
 use smr_wire::client::{ERROR_PREFIX, is_error};
 
 /// An `async fn(&A, &Context, I) -> Result<O, Refusal>`. Each such function implements this trait.

@@ -1,7 +1,7 @@
 //! A declaration before its schemas are generated. One generator has to make all of them, so that two types
 //! with one name get different schemas.
 
-use smr_commands::{Builds, Command, Commands, Declaration, Others, Stream};
+use smr_schema::{Builds, Command, Commands, Declaration, Others, Stream};
 
 use super::schemas::Schemas;
 

@@ -7,7 +7,7 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::Value;
-use smr_commands::{Argument, Command, Parameter, REFERENCE_PREFIX, arguments_of};
+use smr_schema::{Argument, Command, Parameter, REFERENCE_PREFIX, arguments_of};
 
 /// The ranges that `schemars` states only by a `format`.
 const RANGES: [(&str, i64, u64); 6] = [

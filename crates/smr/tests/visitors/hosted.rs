@@ -3,7 +3,6 @@
 use std::sync::{Arc, mpsc};
 
 use smr::testing::User;
-use smr_commands::form::{CATALOG, NO_SUCH_VERB};
 use smr_crypto::Digest;
 use smr_exec::host::snapshot_reads::{Ranges, ReadPoint, run_here};
 use smr_exec::host::tentative::{SlotEnd, SlotMode};
@@ -11,9 +10,10 @@ use smr_exec::{
     AnyHost, CommandFault, CommandOutcome, Host, HostCommand, HostConfig, HostEvent, LateOutcome, SlotResult,
     SlotRules, SlotWork,
 };
+use smr_scheduler::{Seeded, preset};
+use smr_schema::form::{CATALOG, NO_SUCH_VERB};
 use smr_state::call::{Call, Scope};
 use smr_trial::Caller;
-use smr_uds::{Seeded, preset};
 use smr_wire::stream::{Answer, Push, Request, Start, StreamError, Verb};
 use smr_wire::web::{FORBIDDEN, Identity, SIGN_IN_FIRST, Visitor};
 use smr_wire::{Slot, Timestamp, delivery};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use desk::Desk;
 use smr::testing::{Reply, Service, User};
 use smr::{Allow, ClientId, Command, Commands};
-use smr_commands::Catalog;
-use smr_commands::form::{self, NO_SUCH_VERB};
+use smr_schema::Catalog;
+use smr_schema::form::{self, NO_SUCH_VERB};
 use smr_trial::Caller;
 use smr_wire::web::{FORBIDDEN, SIGN_IN_FIRST};
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
 use smr_admin::{Answer, AnyRequest, Follower, Service};
-use smr_cloud::logs::{self, Line};
-use smr_cloud::{Progress, releases};
 use smr_machines::Places;
+use smr_orchestrator::logs::{self, Line};
+use smr_orchestrator::{Progress, releases};
 use smr_records::options::DeployOptions;
 use smr_records::service::ServiceDir;
 use smr_wire::ReplicaId;

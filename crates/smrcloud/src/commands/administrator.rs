@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use smr_cloud::key_shares::{join, split};
-use smr_cloud::rekey::rekey;
 use smr_crypto::PublicKey;
+use smr_orchestrator::key_shares::{join, split};
+use smr_orchestrator::rekey::rekey;
 
 use crate::destination::Target;
 use crate::input::is_dash;

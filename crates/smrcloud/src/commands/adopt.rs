@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use clap::Args;
-use smr_cloud::adopt::{Key, adopt};
-use smr_cloud::key_shares::key_of;
+use smr_orchestrator::adopt::{Key, adopt};
+use smr_orchestrator::key_shares::key_of;
 use smr_records::record::Record;
 use smr_recovery::backup::is_backup;
 use smr_recovery::restore::Backup;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use smr_cloud::health;
-use smr_cloud::scheduler::{described_atomicity, running_atomicity};
+use smr_orchestrator::health;
+use smr_orchestrator::scheduler::{described_atomicity, running_atomicity};
 use smr_plan::{Application, Atomicity, Blueprint, ServiceName};
 use smr_records::error::DeployError;
 use smr_text::untrusted::one_line;

@@ -10,8 +10,8 @@ use smr_bench::{
     Length, Report, Run, WORKLOAD_BYTES_MAX, Workload, standard,
 };
 use smr_client::Config;
-use smr_cloud::health;
 use smr_node::NodeStatus;
+use smr_orchestrator::health;
 use smr_records::record::Record;
 use smr_records::service::ServiceDir;
 use smr_records::web::Owner;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use smr_app_fuzz::{Sources, Subject};
-use smr_cloud::Subjects;
+use smr_orchestrator::Subjects;
 use smr_plan::{Application, Blueprint};
 use tempfile::TempDir;
 

@@ -1,7 +1,7 @@
 //! Changes of members in words.
 
-use smr_cloud::Preparation;
-use smr_cloud::apply::{ChangePlan, Move};
+use smr_orchestrator::Preparation;
+use smr_orchestrator::apply::{ChangePlan, Move};
 use smr_plan::PlaceName;
 use smr_text::layout::fitted;
 use smr_text::replicas::listed;

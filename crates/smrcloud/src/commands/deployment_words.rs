@@ -1,6 +1,6 @@
 //! The messages of `up` and `supervise` about a deployment and its supervisor.
 
-use smr_cloud::{Departure, Event};
+use smr_orchestrator::{Departure, Event};
 use smr_text::layout::fitted;
 use smr_text::replicas::listed;
 

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use smr_admin::{Mode, Operation};
-use smr_cloud::apply::{drain_plan, dry_run_of};
-use smr_cloud::{Wish, abandon};
+use smr_orchestrator::apply::{drain_plan, dry_run_of};
+use smr_orchestrator::{Wish, abandon};
 use smr_plan::PlaceName;
 use smr_records::error::DeployError;
 use smr_records::service::ServiceDir;

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use smr_admin::logs::{Filter, LogSource};
-use smr_cloud::logs::Line;
+use smr_orchestrator::logs::Line;
 use smr_text::replicas::listed;
 use smr_wire::ReplicaId;
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use smr_admin::operations::supervise;
-use smr_cloud::problem::Watch;
-use smr_cloud::watch_of;
 use smr_node::trusted::tpm::Device;
+use smr_orchestrator::problem::Watch;
+use smr_orchestrator::watch_of;
 use smr_records::options::DeployOptions;
 use smr_records::record_store::RecordStore;
 use smr_records::service::{Home, ServiceDir};

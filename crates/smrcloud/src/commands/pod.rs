@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use clap::{Args, Subcommand};
-use smr_cloud::hand_over;
 use smr_operator::{Upload, Uploads};
+use smr_orchestrator::hand_over;
 
 use super::plan;
 use crate::output::{Channel, Output, Trouble};

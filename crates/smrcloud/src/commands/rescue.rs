@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use clap::Args;
 use smr_admin::operations::{rescue, supervise};
 use smr_admin::{Error, Mode, Service};
-use smr_cloud::salvage::execution::Log;
+use smr_orchestrator::salvage::execution::Log;
 use smr_plan::Durability;
 use smr_records::options::DeployOptions;
 use smr_records::statement::Statement;

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use smr_cloud::zone::{self, ZoneError, ZoneFile, ZoneKey, ZoneSupervision};
 use smr_crypto::PublicKey;
 use smr_node::clock;
+use smr_orchestrator::zone::{self, ZoneError, ZoneFile, ZoneKey, ZoneSupervision};
 use smr_os::files::Secrecy;
 use smr_plan::ZoneName;
 use smr_text::units::{DAY_MS, HOUR_MS, Kind, Quantity};

@@ -7,8 +7,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Instant;
 
 use rustix::process::{Pid, Signal, kill_process};
-use smr_cloud::deploy;
 use smr_machines::process::Processes;
+use smr_orchestrator::deploy;
 use smr_plan::Blueprint;
 use smr_records::options::DeployOptions;
 use smr_records::service::Home;

@@ -39,7 +39,7 @@ done
 /// A small program for containers.
 fn program(dir: &Path) -> PathBuf {
     let program = dir.join("program");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../docker/tests/program.c");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../control/docker/tests/program.c");
     let compiled = Command::new("cc").arg("-o").arg(&program).arg(source).status();
     assert!(compiled.expect("a C compiler").success());
     program

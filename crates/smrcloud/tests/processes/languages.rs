@@ -19,8 +19,8 @@ mod typed;
 
 use rustix::process::Signal;
 use smr_client::{Client, Failure};
-use smr_cloud::health;
 use smr_machines::process::Processes;
+use smr_orchestrator::health;
 use smr_records::record_store::RecordStore;
 use smr_records::service::Home;
 use tokio::task::JoinSet;

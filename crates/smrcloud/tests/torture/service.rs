@@ -8,11 +8,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use smr_cloud::{deploy, health};
 use smr_machines::machine::{Reply, Request};
 use smr_machines::process::Processes;
 use smr_machines::{Handle, Launch, Lifetime, Provider, ProviderError, Work};
 use smr_node::misbehave::Misbehaviour;
+use smr_orchestrator::{deploy, health};
 use smr_plan::{Blueprint, ServiceName};
 use smr_records::options::DeployOptions;
 use smr_records::record_store::RecordStore;

@@ -1,4 +1,4 @@
-// Pages of events, as crates/wire/src/stream.rs defines them. Each cursor has a digest of all earlier events.
+// Pages of events, as crates/replication/wire/src/stream.rs defines them. Each cursor has a digest of all earlier events.
 
 import { concat, digest, Reader, sized, startsWith, u64, utf8, variant } from "./borsh.js";
 import { CallError } from "./errors.js";

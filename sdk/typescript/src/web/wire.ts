@@ -1,4 +1,4 @@
-// Envelopes and their answers, as crates/wire/src/web.rs defines them.
+// Envelopes and their answers, as crates/replication/wire/src/web.rs defines them.
 
 import { leafOf, type Path, sha256 } from "../block.js";
 import { concat, digest, option, Reader, sized, u64, utf8, variant } from "./borsh.js";

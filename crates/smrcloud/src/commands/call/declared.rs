@@ -1,11 +1,11 @@
 //! Calls whose best form depends on whether the application declares its commands. Only the service knows
-//! that, and a [marked](smr_commands::form) command asks it without any other effect.
+//! that, and a [marked](smr_schema::form) command asks it without any other effect.
 
 use smr_client::{Client, Failure, Proven};
-use smr_commands::form::NO_SUCH_VERB;
 use smr_exec::declared::{MARK, UNDECLARED};
 use smr_gateway::command_of;
 use smr_plan::Application;
+use smr_schema::form::NO_SUCH_VERB;
 use smr_wire::client::{ERROR_PREFIX, is_error};
 
 use crate::callee::Callee;

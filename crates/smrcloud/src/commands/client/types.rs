@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use smr_commands::REFERENCE_PREFIX;
+use smr_schema::REFERENCE_PREFIX;
 use smr_text::untrusted::for_terminal;
 
 const UNKNOWN: &str = "unknown";

@@ -1,7 +1,7 @@
 //! The file that gives the module `smrcloud/web` the types of a program, and the facts of its service.
 
-use smr_commands::{Catalog, Listed, ListedStream};
 use smr_offer::web::SignIn;
+use smr_schema::{Catalog, Listed, ListedStream};
 use smr_wire::Descriptor;
 use smr_wire::web::Allow;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
 use smr_admin::{Follower, Operation, Unfollowed};
-use smr_cloud::logs::Logs;
-use smr_cloud::{Progress, Supervision};
 use smr_machines::{Lifetime, Places};
+use smr_orchestrator::logs::Logs;
+use smr_orchestrator::{Progress, Supervision};
 use smr_plan::ServiceName;
 use smr_records::options::{Consent, DeployOptions};
 use smr_records::record::Record;
@@ -129,7 +129,10 @@ impl Service {
     pub(super) async fn supervise(&self, events: &Events) -> Result<(), Trouble> {
         let options = options(Path::new("."))?;
         let mut on_event = |event| {
-            if matches!(event, smr_cloud::Event::Repaired(_) | smr_cloud::Event::NotRepaired { .. }) {
+            if matches!(
+                event,
+                smr_orchestrator::Event::Repaired(_) | smr_orchestrator::Event::NotRepaired { .. }
+            ) {
                 events.show(&Event::Repair { text: &deployment_words::of_event(&event) });
             }
         };

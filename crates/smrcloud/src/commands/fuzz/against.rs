@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use smr_cloud::compare::{CompareError, Compared, compare};
 use smr_machines::comparison::{NotCompared, Side};
 use smr_node::comparison::{Change, Comparison, ShownReply, VerbCount};
+use smr_orchestrator::compare::{CompareError, Compared, compare};
 use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_text::words::{WIDTH, counted};

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use serde_json::json;
-use smr_commands::{Catalog, form};
 use smr_rows::read::{Checked, Destination, Error, Input, Options, PROBLEMS_MAX};
+use smr_schema::{Catalog, form};
 use smr_state::import::{Answer, Id, Problem, Progress, ROWS_MAX, Request, Step, Target};
 use smr_text::layout::fitted;
 use smr_text::words::enumeration;

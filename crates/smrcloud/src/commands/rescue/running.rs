@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use smr_cloud::stop_for_rescue;
+use smr_orchestrator::stop_for_rescue;
 use smr_plan::{Blueprint, Durability};
 use smr_records::service::ServiceDir;
 use smr_recovery::rescue::adoption::{TERM_MINUTES, adopt};

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 use smr_admin::Answer;
-use smr_cloud::Verdict;
 use smr_offer::LEADER_RISKS;
 use smr_offer::documents::{Details, LEDGER_RISK};
 use smr_offer_state::commands::Summary;
 use smr_offer_state::{Promise, Replica, Risk, Room, State, Status};
+use smr_orchestrator::Verdict;
 use smr_text::layout::{fitted, table};
 use smr_text::time::span;
 

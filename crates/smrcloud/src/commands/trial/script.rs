@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use smr_commands::form;
 use smr_gateway::command_of;
+use smr_schema::form;
 use smr_text::units::{Kind, Quantity};
 use smr_trial::Caller;
 

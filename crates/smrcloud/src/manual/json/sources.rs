@@ -7,7 +7,7 @@ use syn::{File, Item, UseTree};
 
 use crate::manual::{in_repository, read};
 
-/// The segments of a path. That of a module or a definition begins with its crate, such as `smr_cloud`.
+/// The segments of a path. That of a module or a definition begins with its crate, such as `smr_orchestrator`.
 pub(super) type Name = Vec<String>;
 
 /// The files that were parsed so far, by their modules.
@@ -55,8 +55,11 @@ impl Sources {
                 root if root.is_empty() => ["lib.rs", "main.rs"].map(str::to_owned),
                 inner => [format!("{inner}.rs"), format!("{inner}/mod.rs")],
             };
-            let paths = paths.map(|path| in_repository(&format!("crates/{folder}/src/{path}")));
-            let path = paths.into_iter().find(|path| path.is_file())?;
+            let crates = in_repository("crates");
+            let planes = crates.read_dir().expect("a folder").map(|plane| plane.expect("an entry").path());
+            let sources = planes.chain([crates]).map(|plane| plane.join(&folder).join("src"));
+            let path =
+                sources.flat_map(|src| paths.clone().map(|path| src.join(path))).find(|it| it.is_file())?;
             Some(Rc::new(syn::parse_file(&read(&path)).expect("the file compiles")))
         };
         self.0.entry(module.to_vec()).or_insert_with(parse).clone()

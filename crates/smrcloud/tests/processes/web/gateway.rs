@@ -8,7 +8,7 @@ use std::thread::scope;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
-use smr_commands::form::named;
+use smr_schema::form::named;
 use smr_wire::stream::{Answer, Request, Start, Verb};
 use smr_wire::web::{Bound, Envelope, Sealed, Sender};
 use smr_wire::{Outcome, decode};
