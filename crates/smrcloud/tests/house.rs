@@ -55,9 +55,6 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ),
 ];
 
-/// The folders whose modules still form a circle. The list only shrinks.
-const WITH_CIRCLES: &[&str] = &["node/src/admin", "replica/src/replica", "replica/src/state"];
-
 /// The only places below `node` that may name a thread, a socket, a file or a clock. The last two serve
 /// tests.
 const EDGES: &[&str] = &[
@@ -221,9 +218,6 @@ fn the_modules_of_a_folder_form_no_circle() {
         for (folder, imports) in Imports::of(&folder(name).join("src")).in_circles() {
             found.insert(format!("{name}/src/{folder}"), imports.join("\n"));
         }
-    }
-    for folder in WITH_CIRCLES {
-        assert!(found.remove(*folder).is_some(), "{folder} has no circle: remove it from the list");
     }
     let circles = Vec::from_iter(found.iter().map(|(folder, imports)| format!("in {folder}:\n{imports}")));
     assert!(circles.is_empty(), "these imports form circles\n{}", circles.join("\n"));

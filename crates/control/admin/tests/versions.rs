@@ -279,12 +279,7 @@ async fn a_program_that_cannot_finish_is_replaced_only_on_request() {
 }
 
 async fn a_replay_under_changed_code_needs_the_old_code_or_the_operators_consent() {
-    for confirm in [true, false] {
-        replay_under_changed_code(Site::new("crash", &format!("{PROGRAM}\nconfirm = {confirm}"))).await;
-    }
-}
-
-async fn replay_under_changed_code(mut site: Site) {
+    let mut site = Site::new("crash", PROGRAM);
     let closed = site.dir.path().join("closed");
     let book_and_change = async |site: &Site, deployed, command| {
         assert_eq!(call(&deployed, command).await, "booked");

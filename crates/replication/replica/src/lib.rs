@@ -77,9 +77,10 @@ pub use smr_genesis::parameters::{
     FORMAT, config, primary_choice, round_trips, scheduling, settings, tuning,
 };
 pub use state::import;
+pub use state::system::{adoption, erasure, purging, resharing, state_size};
 pub use state::{
-    adoption, configuration, confirmation, erasure, idempotency, parked, programs, purging, reply_keys,
-    resharing, rights, sessions, snapshot, staging, state_size, system, timers, web,
+    configuration, confirmation, idempotency, parked, programs, reply_keys, rights, sessions, snapshot,
+    staging, system, timers, web,
 };
 
 pub use config::Config;

@@ -2,7 +2,7 @@
 
 use smr_replica::{Genesis, Snapshot};
 use smr_rows::state::{Chunks, Sections, StateError, Wanted};
-use smr_state::{Chunk, Section};
+use smr_state::Section;
 
 use super::ReadError;
 use crate::sections::Converted;

@@ -11,7 +11,6 @@
 //! The snapshot shares its memory with the state of the replica, so it costs only what changes meanwhile. The
 //! event loop only hands it over. Each answer is followed by a frame with the data.
 
-mod client;
 mod restored;
 
 use std::sync::Arc;
@@ -25,7 +24,6 @@ use smr_state::{Chunk, Section};
 use smr_wire::Slot;
 use tokio::sync::oneshot;
 
-use crate::admin::operator::Answer;
 use crate::runtime::{Control, Runtime};
 use crate::store::tail::Query;
 
@@ -68,6 +66,9 @@ pub struct Part {
     pub chunks: Vec<Chunk>,
 }
 
+/// Whether data follows an answer, or the reason why there is none.
+pub(crate) type Announced = Result<(), String>;
+
 type Certified = (CheckpointCertificate, Arc<Snapshot>);
 
 /// The backup that an administrator makes over a connection.
@@ -85,7 +86,7 @@ impl Serving {
     }
 
     /// `None` if the replica is ending.
-    pub(crate) async fn answer(&mut self, runtime: &Runtime, question: Question) -> Option<Answer> {
+    pub(crate) async fn answer(&mut self, runtime: &Runtime, question: Question) -> Option<Announced> {
         let data = match question {
             Question::Snapshot { slot } => Ok(smr_wire::encode(&self.hold(runtime, slot).await?)),
             Question::Genesis => Ok(runtime.genesis.bytes().to_vec()),
@@ -98,32 +99,26 @@ impl Serving {
         Some(self.announce(data))
     }
 
-    pub(crate) fn chunks(&mut self, section: u32, chunk: u8, sections_max: usize) -> Answer {
+    pub(crate) fn chunks(&mut self, section: u32, chunk: u8, sections_max: usize) -> Announced {
         let mut parts = self.held.as_ref().map(|(_, held)| parts(held, section, chunk)).unwrap_or_default();
         parts.truncate(sections_max);
         self.announce(if parts.is_empty() { Err(nothing_there()) } else { Ok(smr_wire::encode(&parts)) })
     }
 
-    pub(crate) fn lengths(&mut self) -> Answer {
+    pub(crate) fn lengths(&mut self) -> Announced {
         self.announce(self.held.as_ref().map(|(_, held)| held.lengths()).ok_or_else(nothing_there))
     }
 
-    fn announce(&mut self, data: Result<Vec<u8>, String>) -> Answer {
-        match data {
-            Ok(data) => {
-                self.data = Some(data);
-                Answer::Data
-            }
-            Err(why) => Answer::Refused(why),
-        }
+    fn announce(&mut self, data: Result<Vec<u8>, String>) -> Announced {
+        data.map(|data| self.data = Some(data))
     }
 
     /// `None` if the replica is ending.
-    pub(crate) async fn tail(&mut self, runtime: &Runtime, query: Query) -> Option<Answer> {
+    pub(crate) async fn tail(&mut self, runtime: &Runtime, query: Query) -> Option<Announced> {
         let (reply, excerpt) = oneshot::channel();
         runtime.control.send(Control::Tail(query, reply)).await.ok()?;
         self.data = Some(excerpt.await.ok()?.encode(query));
-        Some(Answer::Data)
+        Some(Ok(()))
     }
 
     async fn hold(&mut self, runtime: &Runtime, slot: Slot) -> Option<Held> {

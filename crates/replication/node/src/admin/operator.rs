@@ -3,6 +3,7 @@
 //! each answer is a frame of JSON. An upgrade asks replicas of another format for their status and lets them
 //! finish, so the names and the defaults of those messages must stay.
 
+mod backups;
 mod client;
 pub(crate) mod zone;
 
@@ -27,7 +28,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::admin::backup::{self, Serving};
+use crate::admin::backup::{self, Announced, Serving};
 use crate::admin::program_fault::ProgramFault;
 use crate::admin::statement::{ServiceStatement, SignedServiceStatement};
 use crate::admin::tuned::Tuned;
@@ -570,6 +571,7 @@ const LAST_BYTES_MAX: u64 = 64 << 10;
 
 /// `None` if the replica is ending.
 async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Answer> {
+    let announced = |data: Announced| data.map_or_else(Answer::Refused, |()| Answer::Data);
     Some(match ask {
         Ask::Status => Answer::Status(Box::new(status(runtime).await?)),
         Ask::Service => Answer::Service(service(runtime)),
@@ -597,15 +599,17 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
             Ok(()) => Answer::Ordered,
             Err(bad) => Answer::Refused(bad.to_string()),
         },
-        Ask::Backup(question) => backup.answer(runtime, question).await?,
+        Ask::Backup(question) => announced(backup.answer(runtime, question).await?),
         Ask::Stop => Answer::Stopping,
         Ask::Zone(_) => Answer::Refused("the administrator needs no grant".to_owned()),
         Ask::AcceptReplay { slot, accepted } => step(runtime, Event::AcceptReplay { slot, accepted }).await?,
         Ask::Dump => dump(runtime).await?,
         Ask::Pair(pairing) => step(runtime, Event::Paired(pairing)).await?,
-        Ask::Tail(query) => backup.tail(runtime, query).await?,
-        Ask::Chunks { section, chunk, sections_max } => backup.chunks(section, chunk, sections_max),
-        Ask::Lengths => backup.lengths(),
+        Ask::Tail(query) => announced(backup.tail(runtime, query).await?),
+        Ask::Chunks { section, chunk, sections_max } => {
+            announced(backup.chunks(section, chunk, sections_max))
+        }
+        Ask::Lengths => announced(backup.lengths()),
     })
 }
 

@@ -12,9 +12,9 @@ use smr_genesis::parameters::tuning::Tuned;
 use smr_wire::{ConfigurationNumber, Epoch, ReplicaId, Slot, View};
 
 use crate::state::confirmation::ProgramFault;
-use crate::state::erasure::OldShares;
 use crate::state::programs::{OtherProgram, Programs};
 use crate::state::rights::Rights;
+use crate::state::system::erasure::OldShares;
 use crate::state::web::WebStatus;
 use crate::witness::Difference;
 

@@ -13,8 +13,8 @@ use smr_wire::delivery::StreamStatus;
 use smr_wire::{ClientId, Slot, Timestamp};
 
 use crate::state::confirmation::{Confirmation, Mistake, Quarantines};
-use crate::state::purging::Purges;
 use crate::state::staging::Cancellation;
+use crate::state::system::purging::Purges;
 use crate::state::web::WebStatus;
 
 /// A write to the log that takes this long has cost the replica its votes. It equals the time after which

@@ -175,7 +175,7 @@ mod tests {
         let (certificate, snapshot) = certified(&system, &[], &genesis, (0..).map(ReplicaId).zip(&keys));
         assert_eq!((certificate.checkpoint.slot, certificate.votes.len()), (system.slot, 3));
         // A snapshot gives the size of the state when it is read.
-        let size = crate::state::state_size::StateSize::new(&system, 0);
+        let size = crate::state::system::state_size::StateSize::new(&system, 0);
         assert_eq!(snapshot.read().expect("a state").0, SystemState { size, ..system });
     }
 

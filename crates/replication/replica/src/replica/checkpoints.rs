@@ -15,7 +15,7 @@ use crate::interface::status::{Flaw, Halt};
 use crate::parts::finishing::MARKERS;
 use crate::parts::health::Restoring;
 use crate::state::snapshot::Snapshot;
-use crate::state::state_size::StateSize;
+use crate::state::system::state_size::StateSize;
 
 impl Replica {
     /// Asks the application for its state after `slot`. No later slot is admitted until it has answered.

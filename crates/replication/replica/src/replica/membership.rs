@@ -31,9 +31,9 @@ use crate::parts::restart::seal;
 use crate::parts::slots::Admitted;
 use crate::parts::transition::Beginning;
 use crate::parts::transition::later_members::Choice;
-use crate::state::erasure::NextKey;
 use crate::state::snapshot::Snapshot;
 use crate::state::system::SystemCommand;
+use crate::state::system::erasure::NextKey;
 
 impl Replica {
     /// Uses these settings from now on. Those that do not fit change nothing, since the runtime has refused

@@ -17,8 +17,8 @@ use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section, state_bytes};
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::sections::sections_of;
 use crate::state::sessions::Sessions;
-use crate::state::state_size::StateSize;
 use crate::state::system::SystemState;
+use crate::state::system::state_size::StateSize;
 pub use crate::state::system::stored::Unreadable;
 
 /// A snapshot, with the Merkle tree that proves each section.

@@ -1,5 +1,10 @@
 //! The replicated state besides that of the application. Only the log changes it, and checkpoints cover it.
 
+pub mod adoption;
+pub mod erasure;
+pub mod purging;
+pub mod resharing;
+pub mod state_size;
 pub(crate) mod stored;
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -18,20 +23,20 @@ use smr_wire::client::Endpoints;
 use smr_wire::reply_keys::ReplyKeys;
 use smr_wire::{Epoch, ReplicaId, Slot, Timestamp};
 
-use crate::state::adoption::Adoption;
 use crate::state::configuration::{Configuration, Configurations};
 use crate::state::confirmation::{Confirm, Confirmation, Doubt};
-use crate::state::erasure::{Erasure, NextKey};
 use crate::state::idempotency::IdempotencyKeys;
 use crate::state::parked::Parked;
 use crate::state::programs::Programs;
-use crate::state::purging::{Need, Purging};
 use crate::state::reply_keys::{Announcement, Holder};
-use crate::state::resharing::ResharingState;
 use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
 use crate::state::staging::{StageVote, Staging};
-use crate::state::state_size::StateSize;
+use crate::state::system::adoption::Adoption;
+use crate::state::system::erasure::{Erasure, NextKey};
+use crate::state::system::purging::{Need, Purging};
+use crate::state::system::resharing::ResharingState;
+use crate::state::system::state_size::StateSize;
 use crate::state::timers::TimerControl;
 use crate::state::web::{KeyReport, Web};
 

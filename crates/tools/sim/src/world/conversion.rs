@@ -13,7 +13,6 @@ use crate::setting::ANSWER_US;
 
 /// Interval at which the administrator checks the replicas, in microseconds.
 const LOOK_US: u64 = 20_000;
-const STEP_US_MAX: u64 = 120_000_000;
 
 impl World {
     /// Lets all replicas finish, starts them with `program`, and releases that after their first checkpoint.
@@ -56,7 +55,7 @@ impl World {
         what: &str,
         mut has_come: impl FnMut(&mut World) -> bool,
     ) -> Result<(), Violation> {
-        let deadline_us = self.now_us + STEP_US_MAX;
+        let deadline_us = self.now_us + ANSWER_US;
         while !has_come(self) {
             if self.now_us > deadline_us {
                 return Err(Violation::Liveness(format!("{what} does not come")));

@@ -5,7 +5,7 @@ use smr_genesis::membership::reconfiguration::Reconfiguration;
 use smr_wire::ReplicaId;
 
 use crate::parts::context::Context;
-use crate::state::erasure::OldShares;
+use crate::state::system::erasure::OldShares;
 
 /// The next decryption key, if the current share is encrypted to it.
 pub(crate) fn superseding_key(cx: &Context) -> Option<EncryptionKey> {

@@ -14,8 +14,8 @@ use crate::interface::effect::Effect;
 use crate::parts::context::Context;
 use crate::parts::slots::Slots;
 use crate::parts::view::View;
-use crate::state::purging::{Need, Purges, Scrubbed};
 use crate::state::system::SystemCommand;
+use crate::state::system::purging::{Need, Purges, Scrubbed};
 
 /// The pause after a failed erasure, and the longest one between the requests of a replica whose clock is
 /// ahead, in ms.

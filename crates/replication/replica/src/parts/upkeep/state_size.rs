@@ -4,8 +4,8 @@ use super::Upkeep;
 use crate::interface::effect::Effect;
 use crate::parts::context::Context;
 use crate::parts::view::View;
-use crate::state::state_size::Estimate;
 use crate::state::system::SystemCommand;
+use crate::state::system::state_size::Estimate;
 
 impl Upkeep {
     /// Measures after an executed slot, so that the state exceeds a limit by little.

@@ -8,7 +8,7 @@ use smr_wire::{ReplicaId, Slot};
 use crate::common::{genesis, key, secrets};
 use crate::interface::message::PeerMessage;
 use crate::replica::Replica;
-use crate::state::state_size::StateSize;
+use crate::state::system::state_size::StateSize;
 use crate::{Effect, Message, Snapshot};
 
 const SLOT: Slot = Slot(8);

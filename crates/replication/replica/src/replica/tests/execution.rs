@@ -33,8 +33,8 @@ use crate::state::rights::{Right, Rights};
 use crate::state::sessions::Key;
 use crate::state::staging::tests::plan;
 use crate::state::staging::{StagePlan, StageVote};
-use crate::state::state_size::StateSize;
 use crate::state::system::SystemCommand;
+use crate::state::system::state_size::StateSize;
 
 /// A lone replica that has its key.
 struct Log(Replica);

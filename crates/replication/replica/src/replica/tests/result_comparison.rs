@@ -9,7 +9,7 @@ use crate::common::{genesis, key, secrets};
 use crate::parts::replies::signing::enough;
 use crate::replica::Replica;
 use crate::replies::{Shares, Statement};
-use crate::state::state_size::StateSize;
+use crate::state::system::state_size::StateSize;
 
 #[test]
 fn a_liar_and_a_replica_with_a_flipped_bit_certify_no_reply() {

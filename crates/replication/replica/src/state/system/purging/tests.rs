@@ -9,7 +9,7 @@ use crate::common::genesis;
 use crate::state::idempotency::{Keyed, Resolution};
 use crate::state::sessions::{Opening, Verdict};
 use crate::state::snapshot::Snapshot;
-use crate::state::state_size::StateSize;
+use crate::state::system::state_size::StateSize;
 
 const CLIENT: ClientId = ClientId(PublicKey([1; 32]));
 const SESSION: SessionId = SessionId(1);

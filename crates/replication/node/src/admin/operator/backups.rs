@@ -4,8 +4,8 @@ use borsh::BorshDeserialize;
 use smr_crypto::{Digest, merkle};
 use smr_wire::Slot;
 
-use super::{Held, Part, Question};
-use crate::admin::operator::{Client, OperatorError};
+use super::{Client, OperatorError};
+use crate::admin::backup::{Held, Part, Question};
 
 impl Client {
     /// Asks for the certified snapshot after `slot`, or else the newest one. The replica keeps it for this
