@@ -3,12 +3,14 @@
 import json
 import os
 import select
+import shutil
 import signal
 import subprocess
 import time
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
+from uuid import uuid4
 
 from . import project
 from .model.facts import Violation, require
@@ -55,6 +57,10 @@ class Command:
             login, input=server["token"].encode(), env=self._environment, stdout=self._log, check=True
         )
         self._at, self._started = ("--at", server["url"]), []
+
+    def use_other_build(self) -> None:
+        """All later commands run another build of the same program."""
+        self._program = other_build(self._program, self._folder / f"smrcloud-{uuid4()}")
 
     def new_key(self, file: str) -> str:
         """Returns its public half."""
@@ -133,6 +139,15 @@ class Command:
             stderr=errors,
             text=True,
         )
+
+
+def other_build(executable: Path, to: Path) -> Path:
+    """The system ignores bytes at the end of an executable."""
+    to.unlink(missing_ok=True)
+    shutil.copy(executable, to)
+    with to.open("ab") as file:
+        file.write(uuid4().bytes)
+    return to
 
 
 def _result(words: tuple[str, ...], outcome: Outcome) -> Any:

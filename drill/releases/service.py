@@ -17,7 +17,7 @@ from uuid import uuid4
 from smrcloud.client import Client
 
 from life import project
-from life.command import Command
+from life.command import Command, other_build
 from life.model.facts import require
 from life.model.health import verify_no_masked_fault
 from life.project import DESCRIPTION, NAME
@@ -35,7 +35,7 @@ class Slots:
     def __init__(self, program: Path, folder: Path, *, language: str, protocol: str) -> None:
         folder.mkdir()
         self._program, self._folder, self._language, self._protocol = program, folder, language, protocol
-        self._command = Command(_other_build(program, folder / "smrcloud"), folder)
+        self._command = Command(other_build(program, folder / "smrcloud"), folder)
         self._parts, self._rows, self._release_s = 0, 0, 0.0
         if language == "python":
             project.create(folder)
@@ -91,7 +91,7 @@ class Slots:
         self._command.run("rollback", NAME)
 
     def upgrade(self) -> None:
-        _other_build(self._program, self._folder / "smrcloud")
+        other_build(self._program, self._folder / "smrcloud")
         self._command.run("apply", DESCRIPTION)
 
     def interrupt(self) -> None:
@@ -138,7 +138,7 @@ class Slots:
         if self._language == "rust":
             example = self._program.parent / "examples/careless"
             require(example.exists(), f"{example} is missing; build it with `--example careless`")
-            application = f'program = "{_other_build(example, self._folder / "careless")}"'
+            application = f'program = "{other_build(example, self._folder / "careless")}"'
         else:
             words = ["venv/bin/python", "slots.py"] if self._language == "python" else ["node", "slots.js"]
             application = f"command = {json.dumps([*words, form, uuid4().hex])}"
@@ -162,12 +162,3 @@ class Slots:
         if wait_s > _LOGGED_S:
             self._command.log(f"a call took {wait_s:.2f} s")
         return wait_s
-
-
-def _other_build(executable: Path, to: Path) -> Path:
-    """The system ignores bytes at the end of an executable."""
-    to.unlink(missing_ok=True)
-    shutil.copy(executable, to)
-    with to.open("ab") as file:
-        file.write(uuid4().bytes)
-    return to

@@ -1,4 +1,5 @@
-//! The duties of a [`Check`](smr_orchestrator::Check) as risks of a status, with those that only the leader knows.
+//! The duties of a [`Check`](smr_orchestrator::Check) as risks of a status, with those that only the leader
+//! knows.
 
 use smr_offer_state::{Risk, Status};
 use smr_orchestrator::{Duty, Verdict};

@@ -2,7 +2,8 @@
 //!
 //! An application is a state and the commands that change it. The same commands in the same order must lead
 //! every replica to the same state and the same replies. Therefore an application keeps its state behind
-//! [`smr_scheduler::sync`] locks, awaits nothing else, and takes time and random numbers only from its [`Context`].
+//! [`smr_scheduler::sync`] locks, awaits nothing else, and takes time and random numbers only from its
+//! [`Context`].
 
 pub mod declared;
 mod named_timers;
@@ -32,16 +33,16 @@ pub trait Application: Send + Sync + 'static {
     /// Executes one command. Write `async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8>`.
     ///
     /// Many commands run at the same time. All replicas grant each lock in the same order, which follows from
-    /// the order of the commands. A panic, or awaiting a future that is not from `smr_scheduler`, gives the client
-    /// a fault instead of a reply. Changes made before the fault stay only if the application is not
+    /// the order of the commands. A panic, or awaiting a future that is not from `smr_scheduler`, gives the
+    /// client a fault instead of a reply. Changes made before the fault stay only if the application is not
     /// [atomic](Application::atomic). The rules for waiting below also apply only then.
     ///
-    /// A command may wait on a [`smr_scheduler::Condvar`] while it has changed nothing, has spawned nothing and
-    /// holds no lock except the mutex of the condition. The scheduler then drops it and starts it from the
-    /// top when it is notified, on every replica, and also once after each checkpoint. So a waiting command
-    /// consists only of its bytes and survives restarts. When it runs again, [`Context::now`] is the time of
-    /// the slot that woke it. A wait may have a limit; see [`smr_state::Entry::wait_until`]. A command
-    /// that still waits at the deadline of its client ends there, without any effect.
+    /// A command may wait on a [`smr_scheduler::Condvar`] while it has changed nothing, has spawned nothing
+    /// and holds no lock except the mutex of the condition. The scheduler then drops it and starts it from
+    /// the top when it is notified, on every replica, and also once after each checkpoint. So a waiting
+    /// command consists only of its bytes and survives restarts. When it runs again, [`Context::now`] is the
+    /// time of the slot that woke it. A wait may have a limit; see [`smr_state::Entry::wait_until`]. A
+    /// command that still waits at the deadline of its client ends there, without any effect.
     ///
     /// The application refuses malformed commands in its reply. For commands that people type, see
     /// [`smr_state::text`].
@@ -141,7 +142,8 @@ pub trait Application: Send + Sync + 'static {
     }
 
     /// The whole state of an application without [`Application::state`]. Equal states must give equal bytes
-    /// on every machine. No command runs during the call, so [`smr_scheduler::Mutex::at_rest`] reaches the values.
+    /// on every machine. No command runs during the call, so [`smr_scheduler::Mutex::at_rest`] reaches the
+    /// values.
     fn snapshot(&self) -> Vec<u8> {
         panic!("an application must implement `state`, or `snapshot` and `restore`");
     }

@@ -72,9 +72,10 @@ pub const ATOMIC_NEEDS_STATE: &str = "an atomic application must keep its state 
 
 /// An application with its execution queue. No call blocks; the sink receives the results.
 ///
-/// The host has no threads. Commands run where [`AnyHost::scheduler`] is polled: on [`smr_scheduler::Workers`] in
-/// production, on [`smr_scheduler::Seeded`] in a simulation. A simulation runs the scheduler after each operation
-/// until no task is ready, and then all possible events have been reported.
+/// The host has no threads. Commands run where [`AnyHost::scheduler`] is polled: on
+/// [`smr_scheduler::Workers`] in production, on [`smr_scheduler::Seeded`] in a simulation. A simulation runs
+/// the scheduler after each operation until no task is ready, and then all possible events have been
+/// reported.
 pub struct Host<A>(Arc<Inner<A>>);
 
 impl<A: Application> Host<A> {

@@ -1,8 +1,8 @@
 //! The gain from several cores for requests that lock, compute and lock again, and the cost of too large a
 //! round for a few clients.
 //!
-//! `cargo bench -p smr-scheduler --bench speedup`. Each figure is the median of [`REPEATS`] ratios. Both sides of a
-//! ratio are measured one after the other, so that other load on the machine affects both.
+//! `cargo bench -p smr-scheduler --bench speedup`. Each figure is the median of [`REPEATS`] ratios. Both
+//! sides of a ratio are measured one after the other, so that other load on the machine affects both.
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

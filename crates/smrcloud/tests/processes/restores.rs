@@ -257,7 +257,11 @@ async fn drill_a_killed_restore_is_finished_by_the_same_command_under_either_key
 /// Writes a script that calls its application `name`, and runs `replica` as its replicas.
 fn write_program(service: &Deployed, name: &str, replica: &str) -> PathBuf {
     let file = service.home.path().join(name);
-    let script = format!("#!/bin/sh\n[ \"$1\" = name ] && exec echo {name}\nexec '{replica}' \"$@\"\n");
+    let declared = smr_node::atomicity::Declared::PLAIN.answer(name);
+    let script = format!(
+        "#!/bin/sh\n[ \"$2\" = --atomic ] && exec echo '{declared}'\n[ \"$1\" = name ] && exec echo {name}\n\
+         exec '{replica}' \"$@\"\n"
+    );
     fs::write(&file, script).expect("a file");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o700)).expect("an own file");
     file

@@ -22,11 +22,11 @@ const STABLE: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::Minbft, Pro
 
 /// A service with the default settings, after its first second. Each client has the replica with its number
 /// as contact.
-fn world(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>) -> World {
+fn world(protocol: ProtocolName, misdeeds: BTreeMap<u16, Misdeed>, seed: u64) -> World {
     let (commands, pause_us_max) = (100_000, 10_000);
     let setting =
         Setting { config: Config::default(), misdeeds, commands, pause_us_max, ..Setting::calm(protocol) };
-    let mut world = World::new(setting, 1, Trace::off());
+    let mut world = World::new(setting, seed, Trace::off());
     (0..world.setting().clients).for_each(|client| world.connect(client, &[client]));
     answered_in(&mut world, 1);
     world
@@ -60,16 +60,27 @@ fn view(world: &World, machine: usize) -> u64 {
 #[ignore = "takes seconds; .ci/run runs it"]
 fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
     for protocol in STABLE {
-        let mut world = world(protocol, BTreeMap::new());
-        let calm = answered_in(&mut world, 2);
-        let primary = world.replica(1).engine().status().primary.index();
-        slow_down(&mut world, primary, 14);
-        let slow = answered_in(&mut world, 2);
-        answered_in(&mut world, 10);
-        let after = answered_in(&mut world, 2);
-        println!("{protocol}: {calm} answers in two seconds, {slow} with a slow primary, {after} later");
-        assert!(view(&world, 1) > 0, "{protocol}: the slow primary stays");
-        assert!(3 * slow < calm && 10 * after >= 9 * calm, "{protocol}: {calm}, {slow}, {after}");
+        let (mut all_calm, mut all_slow) = (0, 0);
+        for seed in 1..=3 {
+            let mut world = world(protocol, BTreeMap::new(), seed);
+            let calm = answered_in(&mut world, 2);
+            let primary = world.replica(1).engine().status().primary.index();
+            slow_down(&mut world, primary, 14);
+            let slow = answered_in(&mut world, 2);
+            answered_in(&mut world, 10);
+            let after = answered_in(&mut world, 2);
+            assert!(view(&world, 1) > 0, "{protocol}, seed {seed}: the slow primary stays");
+            assert!(
+                10 * after >= 9 * calm,
+                "{protocol}, seed {seed}: {calm} answers at first, {after} later"
+            );
+            (all_calm, all_slow) = (all_calm + calm, all_slow + slow);
+        }
+        // Under a slow primary, the answers of single seeds differ by a third.
+        assert!(
+            3 * all_slow < all_calm,
+            "{protocol}: {all_calm} answers, and {all_slow} with a slow primary"
+        );
     }
 }
 
@@ -78,7 +89,7 @@ fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
 fn drill_a_faulty_replica_cannot_have_a_quick_primary_replaced() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
         for misdeed in [Misdeed::BlamePrimaries, Misdeed::FloodForwards, Misdeed::ReplayRequests] {
-            let mut world = world(protocol, BTreeMap::from([(2, misdeed)]));
+            let mut world = world(protocol, BTreeMap::from([(2, misdeed)]), 1);
             answered_in(&mut world, 8);
             assert_eq!(view(&world, 1), 0, "{protocol}, {}", misdeed.name());
         }
@@ -89,7 +100,7 @@ fn drill_a_faulty_replica_cannot_have_a_quick_primary_replaced() {
 #[ignore = "takes seconds; .ci/run runs it"]
 fn a_primary_that_is_as_slow_as_all_others_stays() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos] {
-        let mut world = world(protocol, BTreeMap::new());
+        let mut world = world(protocol, BTreeMap::new(), 1);
         world.survivors().into_iter().for_each(|machine| slow_down(&mut world, machine, 20));
         answered_in(&mut world, 20);
         assert_eq!(view(&world, 1), 0, "{protocol}");

@@ -1,7 +1,7 @@
 //! Decides whether a service can leave its dead and drained places. It is pure.
 //!
-//! The move itself is an ordinary change of members. The planner of `orchestrator` replaces failed replicas first,
-//! and never takes more away than the service tolerates.
+//! The move itself is an ordinary change of members. The planner of `orchestrator` replaces failed replicas
+//! first, and never takes more away than the service tolerates.
 
 use std::time::Duration;
 

@@ -139,7 +139,7 @@ impl Confirming {
     }
 
     /// Whether `slot` may end only when the log has closed it, and all earlier ones.
-    pub(crate) fn holds(&self, slot: Slot) -> bool {
+    pub(crate) fn delays(&self, slot: Slot) -> bool {
         self.pending.contains_key(&slot)
     }
 

@@ -91,7 +91,7 @@ impl View<'_> {
         if slot <= self.slots.executed() {
             if slot <= self.checkpoints.stable() { SlotStage::Stable } else { SlotStage::Ended }
         } else if self.slots.executing(&slot).is_some() {
-            if self.confirming.holds(slot) { SlotStage::Held } else { SlotStage::Executing }
+            if self.confirming.delays(slot) { SlotStage::Held } else { SlotStage::Executing }
         } else if self.slots.decided().back().is_some_and(|(last, _)| slot <= *last) {
             SlotStage::Decided
         } else {

@@ -7,7 +7,8 @@ use syn::{File, Item, UseTree};
 
 use crate::manual::{in_repository, read};
 
-/// The segments of a path. That of a module or a definition begins with its crate, such as `smr_orchestrator`.
+/// The segments of a path. That of a module or a definition begins with its crate, such as
+/// `smr_orchestrator`.
 pub(super) type Name = Vec<String>;
 
 /// The files that were parsed so far, by their modules.

@@ -1,5 +1,5 @@
-//! The shop of `crates/tools/xtask/peers/shop` in each language, beside a web framework on PostgreSQL. Two servers
-//! take turns in each round, so that they meet the same machine.
+//! The shop of `crates/tools/xtask/peers/shop` in each language, beside a web framework on PostgreSQL. Two
+//! servers take turns in each round, so that they meet the same machine.
 
 mod callers;
 mod postgres;
