@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_plan::Application;
+use smr_plan::{Application, RemovedMode};
 use smr_wire::Timestamp;
 
 use crate::builds::Builds;
@@ -131,6 +131,8 @@ pub enum NoRollback {
          Build its source with the current crates"
     )]
     Outdated { number: u32 },
+    #[error("release {number} cannot run with this smrcloud, so release its source again. {mode}")]
+    RemovedMode { number: u32, mode: RemovedMode },
 }
 
 #[cfg(test)]

@@ -315,7 +315,7 @@ impl Transaction {
             }),
             Ok(_) => assert!(smr_scheduler::executor::is_panicking(), "{TOO_LONG}"),
             Err(error) => {
-                assert!(smr_scheduler::executor::is_panicking(), "a value cannot be encoded: {error}")
+                assert!(smr_scheduler::executor::is_panicking(), "a value cannot be encoded: {error}");
             }
         }
     }

@@ -51,8 +51,8 @@ impl CosignedProof {
 
     /// The signatures that prove `leaf` if all of them are valid.
     ///
-    /// The caller verifies them by ZIP 215, as [`smr_crypto::Verifier::verify_certificate`] and the contact
-    /// do. Under a stricter rule, a faulty signer could make a correct contact look faulty.
+    /// The caller verifies them by ZIP 215, as [`smr_crypto::Verifier::verify`] and the contact do. Under a
+    /// stricter rule, a faulty signer could make a correct contact look faulty.
     ///
     /// # Errors
     /// The proof fails whatever its signatures are.

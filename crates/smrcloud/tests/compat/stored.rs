@@ -169,8 +169,8 @@ impl Service {
 
     /// Kills `up` when it has reported so many lines. Returns whether it came that far.
     fn kill_up_after(&self, lines: usize) -> bool {
-        let mut up = self.up_command().stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
-        let mut said = BufReader::new(up.stderr.take().expect("it is piped")).lines();
+        let mut up = self.up_command().stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it runs");
+        let mut said = BufReader::new(up.stdout.take().expect("it is piped")).lines();
         let is_reached = said.nth(lines - 1).is_some();
         up.kill().and_then(|()| up.wait()).expect("a child");
         is_reached

@@ -6,7 +6,7 @@ use smr_crypto::Digest;
 pub use smr_exec::host::release::Report;
 use smr_machines::Provider;
 use smr_machines::rehearsal::Rehearsal;
-use smr_pack::is_confined;
+use smr_pack::{Pack, is_confined};
 use smr_plan::Blueprint;
 use smr_records::releases::NoRollback;
 use smr_wire::Timestamp;
@@ -140,6 +140,9 @@ impl Rollback {
         blueprint.application.clone_from(&target.code.application);
         blueprint.programs.clone_from(&target.code.programs);
         let packs: Vec<_> = target.code.builds.all().map(|build| programs.path(build.digest)).collect();
+        if let Some(mode) = packs.iter().find_map(|pack| Pack::open(pack).ok()?.removed_mode()) {
+            return Err(NoRollback::RemovedMode { number: target.number, mode }.into());
+        }
         blueprint.is_confined |= packs.iter().any(|pack| is_confined(pack));
         let program = ProgramSource::Release { packs, number: target.number };
         let consent = Consent { reverses_migrations: true, ..options.consent };

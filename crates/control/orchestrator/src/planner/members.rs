@@ -446,8 +446,10 @@ fn still_waits(change: &mut Change, configuration: ConfigurationNumber, now: Tim
 
 #[cfg(test)]
 mod tests {
+    use smr_crypto::IdentityKey;
     use smr_fixtures::blueprint;
     use smr_machines::process::no_process;
+    use smr_records::Wanted;
     use smr_records::record::ReplicaRecord;
 
     use super::*;
@@ -455,7 +457,7 @@ mod tests {
     use crate::inventory::diagnosis::tests::four_with;
     use crate::planner::repair::tests::{machine, public, round};
     use crate::planner::wish::Wish;
-    use crate::planner::{Goal, Planner};
+    use crate::planner::{Goal, Now, Planner};
 
     #[test]
     fn a_member_that_hangs_holds_up_a_change_but_not_its_withdrawal() {
@@ -498,6 +500,30 @@ mod tests {
         let grows = steps_after(Wish::Group(Box::new(blueprint("kv", 2))));
         assert_eq!(grows, [Step::Replica(ReplicaId(4), Action::Create)]);
         assert_eq!(steps_after(Wish::Withdrawal), [Step::EraseUnrecorded(ReplicaId(4), None)]);
+    }
+
+    #[test]
+    fn a_further_replica_stays_after_a_withdrawal_while_the_log_may_accept_its_order() {
+        let member = ReplicaRecord { public: Some(public(0)), ..ReplicaRecord::new(no_process()) };
+        let replicas = four_with(|status| status.members = vec![public(0).identity; 4]);
+        let inventory = Inventory { replicas, machines: vec![machine(0, None); 5], ..Inventory::default() };
+        let (key, service) =
+            (|| IdentityKey::from_seed(&[1; 32]), smr_wire::ServiceId(smr_crypto::Digest::default()));
+        let mut record =
+            Record { service: Some(service), replicas: vec![member; 5], ..Record::new(blueprint("kv", 1)) };
+        record.change = Some(Change::to(record.blueprint.clone()));
+        let Present { configuration, voters, .. } =
+            Present::of(&inventory.replicas, &record.blueprint).unwrap();
+        let next = Membership { protocol: voters.protocol, faults: 1, members: vec![public(0).member(); 5] };
+        let order = Box::new(Reconfiguration::sign(&key(), service, configuration, voters, next));
+        let retires = |last_order| {
+            let (record, signer) = (record.clone(), Some(key()));
+            let mut planner = Planner::new(Goal::Change(Box::new(record.clone())));
+            let wanted = Wanted { record, genesis: None, runs: None, last_order, signer, next_signer: None };
+            let now = Now { clock: Timestamp(0), elapsed: Duration::ZERO };
+            planner.plan(&wanted, &inventory, now).steps.contains(&Step::Retire(4))
+        };
+        assert!(retires(None) && !retires(Some(order)));
     }
 
     #[test]

@@ -125,6 +125,9 @@ pub(crate) async fn check_pod_image(place: &Place) -> Result<(), ProviderError> 
 
 /// Checks that the application of a pack starts at a place, or else on this machine. The caller holds the
 /// lock of the service.
+///
+/// # Errors
+/// The application does not start there.
 pub async fn check_machine(
     service: &ServiceDir,
     place: Option<&Place>,

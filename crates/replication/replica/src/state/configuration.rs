@@ -410,6 +410,16 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn a_signature_of_the_service_needs_the_share_of_a_correct_member() {
+        for (protocol, faults) in [(ProtocolName::Pbft, 1), (ProtocolName::Pbft, 2), (ProtocolName::Ebawa, 1)]
+        {
+            let genesis = genesis(protocol, faults);
+            let later = Configurations::new(&genesis).current().ceremony(genesis.service(), Epoch(2), 0);
+            assert_eq!([genesis.ceremony(0).threshold, later.threshold], [faults + 1; 2]);
+        }
+    }
+
+    #[test]
     fn a_new_core_is_not_named_by_a_next_configuration_that_counts_on_stores() {
         let genesis = genesis(ProtocolName::Minbft, 1);
         let admits = |protocol| {

@@ -130,8 +130,8 @@ pub(crate) fn outcome_of(outcome: CommandOutcome) -> Outcome {
 pub(crate) fn fault_text(fault: CommandFault) -> String {
     match fault {
         CommandFault::ReadsDiffering => format!(
-            "{fault}. Take time and random values from ctx, or use uuid4 or randomUUID with deterministic = true; \
-             cryptographic sources always differ"
+            "{fault}. Take time and random values from ctx, or use uuid4 or randomUUID; cryptographic sources \
+             always differ"
         ),
         _ => fault.to_string(),
     }
