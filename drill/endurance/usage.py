@@ -60,5 +60,6 @@ def _descendants(keeper: int) -> Iterator[tuple[Path, dict[str, str]]]:
 
 def _kind(process: Path) -> str:
     """The subcommand of `smrcloud`, or `program` for Python and the shells around it."""
-    word = "".join((process / "cmdline").read_text(errors="replace").split("\0")[1:2])
+    words = (process / "cmdline").read_text(errors="replace").split("\0")[1:]
+    word = "".join(words[2:3] if words[:1] == ["--pack"] else words[:1])
     return word if word.isalpha() else "program"

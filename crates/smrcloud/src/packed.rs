@@ -39,11 +39,12 @@ const STAGED_DIR: &str = "staged";
 /// The folder of a rehearsal, which runs beside the replica.
 const REHEARSAL_DIR: &str = "rehearsal";
 
-/// Runs the verb in the arguments. `None` if this executable is no pack.
+/// Runs the verb in the arguments. `None` if this process runs no pack.
 pub(crate) fn main() -> Option<ExitCode> {
-    let ran = match Pack::read(File::open(program::this()).ok()?) {
-        Ok(pack) => Packed::new(pack?, program::this()).run(),
-        Err(error) => Err(format!("cannot read the application in this executable: {error}")),
+    let file = program::named();
+    let ran = match File::open(&file).and_then(Pack::read) {
+        Ok(pack) => Packed::new(pack?, file).run(),
+        Err(error) => Err(format!("cannot read the application in {}: {error}", file.display())),
     };
     Some(ran.unwrap_or_else(|why| {
         output::to_stderr(&why);
@@ -54,9 +55,7 @@ pub(crate) fn main() -> Option<ExitCode> {
 /// Where the packages are unpacked: where the arguments say, or else beside the programs of the service.
 fn cache() -> Option<PathBuf> {
     let named = std::env::args_os().skip_while(|word| word != PACKAGES_FLAG).nth(1);
-    named
-        .map(PathBuf::from)
-        .or_else(|| packages_of(&std::fs::read_link(program::this()).unwrap_or(program::this())))
+    named.map(PathBuf::from).or_else(|| packages_of(&program::location()))
 }
 
 struct Packed {
@@ -73,7 +72,7 @@ impl Packed {
     }
 
     fn run(self) -> Result<ExitCode, String> {
-        let mut arguments = std::env::args_os().skip(1).peekable();
+        let mut arguments = program::arguments().peekable();
         let verb = arguments.next().unwrap_or_default();
         if self.pack.manifest.is_confined() {
             limit(&verb.to_string_lossy()).map_err(|error| error.to_string())?;
@@ -220,7 +219,7 @@ fn limit(verb: &str) -> Result<(), CannotConfine> {
     let Some(purpose) = purpose_of(verb) else { return Ok(()) };
     let dir = match purpose {
         Purpose::Replica => replica_dir(),
-        Purpose::Trial | Purpose::Replay => std::env::args_os().nth(2).map(PathBuf::from),
+        Purpose::Trial | Purpose::Replay => program::arguments().nth(1).map(PathBuf::from),
     };
     close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
     dir.map_or(Ok(()), |dir| confinement::limit_this_process(&dir, purpose))?;

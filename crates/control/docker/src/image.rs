@@ -326,10 +326,10 @@ pub fn is_in_base_image() -> bool {
 pub fn command(program: &Path) -> Command {
     let mut header = Vec::new();
     let read = |file: File| file.take(HEADER_BYTES_MAX).read_to_end(&mut header);
-    let mut command = Command::new(program);
-    if is_in_base_image() && File::open(program).and_then(read).is_ok() && is_dynamic(&header) {
+    let (words, mut command) = (smr_os::engine::words(program), smr_os::engine::command(program));
+    if is_in_base_image() && File::open(&words[0]).and_then(read).is_ok() && is_dynamic(&header) {
         command = Command::new(LOADING[0]);
-        command.args(&LOADING[1..]).arg(program);
+        command.args(&LOADING[1..]).args(words);
     }
     smr_os::credentials::withhold(&mut command);
     command

@@ -42,7 +42,9 @@ pub async fn run_once(
         return Err(ProviderError::Site { place: place.name.clone(), why: "it has no `docker`".to_owned() });
     };
     let containers = Containers::of(place, engine).await?;
-    let code = std::fs::read(program).map_err(|error| FileError::io(program, error))?;
+    let mut code = Vec::new();
+    let read = smr_os::engine::self_contained(program).and_then(|mut whole| whole.read_to_end(&mut code));
+    read.map_err(|error| FileError::io(program, error))?;
     Ok(containers.engine.run_once(&containers.recipe().await?, &code, arguments, time_limit).await?)
 }
 

@@ -317,7 +317,7 @@ impl Places {
         {
             return Err(ProviderError::DataLost { place: spot.place.name.clone() });
         }
-        let program = digest(&launch.program)?;
+        let program = name_of(&launch.program)?;
         client.send_program(&launch.program, program).await.map_err(at)?;
         let started = client.start(Start {
             program,
@@ -401,8 +401,7 @@ impl Places {
     }
 
     async fn send_program(&self, away: &Away, program: &Path) -> Result<Digest, ProviderError> {
-        // The agent checks the digest of what it receives.
-        let name = digest_in_name(program).map_or_else(|| digest(program), Ok)?;
+        let name = name_of(program)?;
         let administrator = self.keys.current(&away.service)?;
         let sent = async {
             let mut client = Client::connect(&away.address(), away.agent, &administrator).await?;
@@ -506,4 +505,9 @@ async fn unseen(away: &Away, agent: &NewAgent, error: &AgentError) -> Seen {
         obstacle,
         ..Seen::out_of_reach()
     }
+}
+
+/// The digest of a program. An agent checks that of what it receives.
+fn name_of(program: &Path) -> Result<Digest, smr_os::files::FileError> {
+    digest_in_name(program).map_or_else(|| digest(program), Ok)
 }

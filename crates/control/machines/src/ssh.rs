@@ -18,7 +18,6 @@ use smr_node::program;
 use smr_plan::place::SshTarget;
 use smr_plan::{Place, PlaceKind, PlaceName, ServiceName};
 use smr_text::untrusted::one_line;
-use tokio::fs::File;
 use tokio::io::{AsyncWriteExt, copy};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -194,12 +193,14 @@ impl Machine {
 
     /// Runs a command line there, with a file as its input.
     async fn send(&self, path: &Path, line: &str) -> Result<Output, ProviderError> {
-        let mut file = File::open(path).await.map_err(|error| self.error(&error))?;
+        let mut code = Vec::new();
+        let read = smr_os::engine::self_contained(path).and_then(|mut whole| whole.read_to_end(&mut code));
+        read.map_err(|error| self.error(&error))?;
         let sent = async {
             let mut ssh = self.ssh(line).spawn()?;
             let mut input = ssh.stdin.take().expect("it is a pipe");
             // If this fails, `ssh` says why.
-            let _ = copy(&mut file, &mut input).await;
+            let _ = copy(&mut &code[..], &mut input).await;
             drop(input);
             ssh.wait_with_output().await
         };

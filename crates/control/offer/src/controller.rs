@@ -317,7 +317,11 @@ impl Controller {
             self.stored.borrow().as_ref() != Some(files) && !self.dir.is_being_rescued(&files.record)
         };
         let Some(files) = Files::read(&self.dir)?.filter(is_news) else { return Ok(()) };
-        let stored = files.stored(&self.dir, &self.service.name, &self.server.key)?;
+        let mut stored = files.stored(&self.dir, &self.service.name, &self.server.key)?;
+        // Only a pack names its engine, so this server does not know that of a pack which it lacks.
+        if stored.programs.iter().any(|name| !files::program(&self.dir, name).exists()) {
+            stored.programs.extend(self.service.stored.iter().flat_map(|it| &it.programs).cloned());
+        }
         for name in &stored.programs {
             // An earlier release may have been lost with a server.
             let _ = self.server.blobs.add_link(&files::program(&self.dir, name), name);

@@ -11,6 +11,7 @@ use smr_orchestrator::releases;
 use smr_os::files::{self, FileError, Secrecy};
 use smr_plan::ServiceName;
 use smr_records::error::DeployError;
+use smr_records::programs::Programs;
 use smr_records::record::Record;
 use smr_records::record_store::RecordStore;
 use smr_records::service::ServiceDir;
@@ -82,9 +83,10 @@ impl Files {
     /// What the ledger stores of a service that its customer knows as `name`.
     pub(crate) fn stored(&self, dir: &ServiceDir, name: &Name, key: &Key) -> Result<Stored, DeployError> {
         let (record, listed) = (&self.record, releases::list(dir, &self.record)?);
+        let programs = listed.iter().flat_map(|release| &release.programs).copied();
         Ok(Stored {
             files: key.seal(self),
-            programs: listed.iter().flat_map(|release| &release.programs).copied().map(sha256).collect(),
+            programs: Programs::of(dir).with_engines(programs).into_iter().map(sha256).collect(),
             footprint: footprint(&record.blueprint).covering(&footprint(record.wanted_blueprint())),
             is_stopped: record.stopped,
             descriptor: views::descriptor(record, name),

@@ -11,6 +11,7 @@ pub mod core_seconds;
 pub mod deposit;
 pub mod disks;
 pub mod endpoints;
+pub mod engines;
 pub mod error;
 mod footprint;
 pub mod local;

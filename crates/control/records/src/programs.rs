@@ -6,25 +6,28 @@
 //! beside it, or the disk of the copy may be mounted without permission to execute.
 //!
 //! ```text
-//!   HOME/services/NAME/programs/DIGEST         a copy, named by the digest that `sha256sum` prints
+//!   HOME/services/NAME/programs/DIGEST         a copy or its engine, named as `sha256sum` prints
 //!                               runs.json      the copy from which replicas are started
 //!                               releases.json  the last releases, whose copies stay for a rollback
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io;
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use smr_crypto::Digest;
 use smr_node::program::{digest, note, note_file};
+use smr_os::engine;
 use smr_os::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
-use smr_pack::paced::Paced;
-use smr_pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack};
+use smr_pack::paced::write_copy;
+use smr_pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack, digest_in_name};
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
 
 use crate::builds::{Builds, Program, Runs};
+use crate::engines::Engines;
 use crate::error::DeployError;
 use crate::releases::{Code, Releases};
 use crate::service::ServiceDir;
@@ -43,16 +46,19 @@ const RELEASES_BYTES_MAX: usize = 1 << 22;
 const RUNS_BYTES_MAX: usize = 1 << 18;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Programs(PathBuf);
+pub struct Programs {
+    dir: PathBuf,
+    engines: Engines,
+}
 
 impl Programs {
     pub fn of(service: &ServiceDir) -> Programs {
-        Programs(service.path().join(DIR))
+        Programs::moved(service, service.path().join(DIR))
     }
 
     /// The copies in a directory that was moved.
-    pub fn at(path: PathBuf) -> Programs {
-        Programs(path)
+    pub fn moved(service: &ServiceDir, dir: PathBuf) -> Programs {
+        Programs { dir, engines: Engines::in_home(service.home()) }
     }
 
     /// The file with which a replica starts. `needs` is the program for which it has ended.
@@ -94,7 +100,7 @@ impl Programs {
     }
 
     pub fn path(&self, program: Digest) -> PathBuf {
-        self.0.join(program.to_string())
+        self.dir.join(program.to_string())
     }
 
     /// The current programs. `None` if the service has no copies.
@@ -103,38 +109,43 @@ impl Programs {
     /// Their list is damaged, or another user may write it.
     pub fn runs(&self) -> Result<Option<Runs>, FileError> {
         // The file names the program that replicas execute, so no other user may write it.
-        check_writers(&self.0)?;
-        let path = self.0.join(RUNS_FILE);
+        check_writers(&self.dir)?;
+        let path = self.dir.join(RUNS_FILE);
         let Some(bytes) = read(&path, RUNS_BYTES_MAX)? else { return Ok(None) };
         let runs = serde_json::from_slice(&bytes);
         runs.map(Some).map_err(|error| FileError::io(&path, error.into()))
     }
 
-    /// Copies `program`, unless there is a copy already.
+    /// Copies `program` with its engine, unless there is a copy already.
     ///
     /// # Errors
     /// An IO error.
     pub fn add(&self, program: &Path) -> Result<Program, FileError> {
-        let copy = |digest| Program { digest, original: None };
-        File::open(program).map_err(|error| FileError::io(program, error))?;
+        let file = File::open(program).map_err(|error| FileError::io(program, error))?;
         // A new service has no copy, so it need not hash the program twice.
-        let known = self.0.exists().then(|| digest(program)).transpose()?;
-        if let Some(known) = known.filter(|known| self.path(*known).exists()) {
-            if !note_file(&self.path(known)).exists() {
-                let _ = note(&self.path(known), digest(&self.path(known))?);
-            }
-            return Ok(copy(known));
+        let known = self.dir.exists().then(|| digest(program)).transpose()?;
+        self.share_engine_of(program)?;
+        let Some(known) = known.filter(|known| self.path(*known).exists()) else { return self.copy(file) };
+        if !note_file(&self.path(known)).exists() {
+            note(&self.path(known), digest(&self.path(known))?);
         }
-        private_dir(&self.0)?;
-        let temporary = self.0.join("new");
-        write_copy(program, &temporary).map_err(|error| FileError::io(&temporary, error))?;
-        // The digest of the copy, because the program may have been rebuilt meanwhile.
-        let copied = digest(&temporary)?;
-        let path = self.path(copied);
-        fs::rename(&temporary, &path).map_err(|error| FileError::io(&path, error))?;
-        // Without the note, replicas start more slowly.
-        let _ = note(&path, copied);
-        Ok(copy(copied))
+        Ok(Program { digest: known, original: None })
+    }
+
+    /// Keeps `binary` as the program of a built-in application.
+    ///
+    /// # Errors
+    /// An IO error.
+    pub fn add_engine(&self, binary: &Path) -> Result<Program, FileError> {
+        Ok(self.noted(self.engines.place(binary, &self.dir)?))
+    }
+
+    /// Stores a pack with its engine in one file, as the agents of an earlier release need it.
+    ///
+    /// # Errors
+    /// An IO error.
+    pub fn add_self_contained(&self, pack: &Path) -> Result<Program, FileError> {
+        self.copy(engine::self_contained(pack).map_err(|error| FileError::io(pack, error))?)
     }
 
     /// Moves a temporary file here, which is synced and has this digest.
@@ -142,18 +153,51 @@ impl Programs {
     /// # Errors
     /// An IO error.
     pub fn take(&self, file: &Path, digest: Digest) -> Result<Program, FileError> {
-        private_dir(&self.0)?;
+        self.share_engine_of(file)?;
         let path = self.path(digest);
         if path.exists() || fs::rename(file, &path).is_err() {
-            return self.add(file);
+            self.add(file)
+        } else {
+            Ok(self.noted(digest))
         }
-        let _ = note(&path, digest);
-        Ok(Program { digest, original: None })
+    }
+
+    /// The engine that the copy of a program names.
+    pub fn engine_of(&self, program: Digest) -> Option<Digest> {
+        digest_in_name(&engine::of(&self.path(program))?)
+    }
+
+    /// These programs, and the engines that their copies name.
+    pub fn with_engines(&self, programs: impl IntoIterator<Item = Digest>) -> BTreeSet<Digest> {
+        programs.into_iter().flat_map(|program| [Some(program), self.engine_of(program)]).flatten().collect()
+    }
+
+    fn share_engine_of(&self, program: &Path) -> Result<(), FileError> {
+        private_dir(&self.dir)?;
+        let Some(from) = engine::of(program) else { return Ok(()) };
+        let to = self.dir.join(from.file_name().expect("it is a digest"));
+        engine::share(&from, &to).map_err(|error| FileError::io(&from, error))
+    }
+
+    fn copy(&self, program: impl Read) -> Result<Program, FileError> {
+        private_dir(&self.dir)?;
+        let temporary = self.dir.join("new");
+        write_copy(program, &temporary)?;
+        // The digest of the copy, because the program may have been rebuilt meanwhile.
+        let copied = digest(&temporary)?;
+        let path = self.path(copied);
+        fs::rename(&temporary, &path).map_err(|error| FileError::io(&path, error))?;
+        Ok(self.noted(copied))
+    }
+
+    fn noted(&self, digest: Digest) -> Program {
+        note(&self.path(digest), digest);
+        Program { digest, original: None }
     }
 
     /// The directory in which these programs unpack their packages.
     pub fn packages(&self) -> PathBuf {
-        self.0.with_file_name(PACKAGES_DIR)
+        self.dir.with_file_name(PACKAGES_DIR)
     }
 
     /// The last releases, up to the selected program. The `blueprint` of the record describes that one.
@@ -165,7 +209,7 @@ impl Programs {
             return Ok(Releases::default());
         };
         if releases.kept.last().is_none_or(|last| last.code.builds != runs.program) {
-            let path = self.0.join(RUNS_FILE);
+            let path = self.dir.join(RUNS_FILE);
             let selected = fs::metadata(&path).map_err(|error| FileError::io(&path, error))?.mtime();
             let time = Timestamp(u64::try_from(selected).unwrap_or(0).saturating_mul(1000));
             releases.follow(self.code(runs.program, blueprint), time);
@@ -182,13 +226,13 @@ impl Programs {
             return Ok(());
         }
         let json = serde_json::to_vec(releases).expect("plain data");
-        write_atomically(&self.0.join(RELEASES_FILE), &json, Secrecy::Secret)?;
+        write_atomically(&self.dir.join(RELEASES_FILE), &json, Secrecy::Secret)?;
         self.runs()?.iter().try_for_each(|runs| self.remove_others(runs))
     }
 
     /// A damaged list begins again, because the service runs without it.
     fn stored_releases(&self) -> Releases {
-        read_json(&self.0.join(RELEASES_FILE), RELEASES_BYTES_MAX).ok().flatten().unwrap_or_default()
+        read_json(&self.dir.join(RELEASES_FILE), RELEASES_BYTES_MAX).ok().flatten().unwrap_or_default()
     }
 
     fn code(&self, builds: Builds, blueprint: &Blueprint) -> Code {
@@ -225,7 +269,7 @@ impl Programs {
     pub fn select(&self, runs: &Runs) -> Result<(), FileError> {
         let json = serde_json::to_vec(runs).expect("plain data");
         // This also syncs the directory, and with it the names of the copies.
-        write_atomically(&self.0.join(RUNS_FILE), &json, Secrecy::Public)
+        write_atomically(&self.dir.join(RUNS_FILE), &json, Secrecy::Public)
     }
 
     /// # Errors
@@ -234,31 +278,20 @@ impl Programs {
         let kept = self.stored_releases().kept;
         let stay =
             runs.versions().chain(kept.iter().map(|release| &release.code.builds)).flat_map(Builds::all);
-        let stay = stay.map(|program| self.path(program.digest));
+        let stay = self.with_engines(stay.map(|program| program.digest)).into_iter().map(|it| self.path(it));
         let stays: Vec<PathBuf> = stay.flat_map(|path| [note_file(&path), path]).collect();
         let remove = || {
-            for entry in fs::read_dir(&self.0)? {
+            for entry in fs::read_dir(&self.dir)? {
                 let path = entry?.path();
                 if !stays.contains(&path) && !path.ends_with(RUNS_FILE) && !path.ends_with(RELEASES_FILE) {
                     fs::remove_file(path)?;
                 }
             }
+            self.engines.remove_unused();
             Ok(())
         };
-        remove().map_err(|error| FileError::io(&self.0, error))
+        remove().map_err(|error| FileError::io(&self.dir, error))
     }
-}
-
-/// Copies a file. If the file system supports it, both files share their blocks until one is changed. A hard
-/// link would change with the original.
-fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::remove_file(to) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut copy = Paced::create(to)?;
-    let copied = copy.append(File::open(from)?).and_then(|()| copy.file.sync_all());
-    copied.inspect_err(|_| drop(fs::remove_file(to)))
 }
 
 #[cfg(test)]
@@ -292,7 +325,7 @@ mod tests {
         assert!(path(&one).exists());
         programs.run(&Runs::only(alone(&two))).unwrap();
         let mut names: Vec<_> =
-            fs::read_dir(&programs.0).unwrap().map(|entry| entry.unwrap().path()).collect();
+            fs::read_dir(&programs.dir).unwrap().map(|entry| entry.unwrap().path()).collect();
         names.retain(|name| !name.ends_with(RUNS_FILE));
         names.sort();
         assert_eq!(names, [path(&two), note_file(&path(&two))]);

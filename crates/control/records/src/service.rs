@@ -40,6 +40,7 @@ use smr_transport::tls::ChannelKey;
 use smr_wire::ServiceId;
 use zeroize::Zeroizing;
 
+use crate::engines::Engines;
 use crate::record::Record;
 use crate::revision::{Behind, Revision};
 use crate::{mounts, privacy};
@@ -341,6 +342,7 @@ impl ServiceDir {
     /// An IO error.
     pub fn erase(&self) -> Result<(), ServiceError> {
         remove_tree(&self.path())?;
+        Engines::in_home(&self.home).remove_unused();
         match fs::remove_file(self.targets()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(FileError::io(&self.targets(), error).into())

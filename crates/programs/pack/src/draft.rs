@@ -1,6 +1,5 @@
 //! A pack that is not written yet. A comparison with an existing pack needs no more than that.
 
-use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -11,7 +10,7 @@ use smr_sdk_host::Secret;
 use crate::archive::Archive;
 use crate::manifest::Tar;
 use crate::paced::Paced;
-use crate::{Manifest, Pack, PackError, Stored};
+use crate::{Engine, Manifest, Pack, PackError, Stored};
 
 pub struct Draft {
     /// It lacks the digest of the packages.
@@ -23,9 +22,9 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// Whether the file `pack` runs this application with this `binary` and this `secret`. The cheapest
+    /// Whether the file `pack` runs this application with this `engine` and this `secret`. The cheapest
     /// comparison is first.
-    pub fn is_in(&self, pack: &Path, binary: &Path, secret: Option<Secret>) -> bool {
+    pub fn is_in(&self, pack: &Path, engine: Engine<'_>, secret: Option<Secret>) -> bool {
         let compare = || {
             let pack = Pack::open(pack)?;
             let known = pack.manifest.packages();
@@ -35,19 +34,19 @@ impl Draft {
                     && self.manifest.with_packages(known).anywhere() == pack.manifest.anywhere()
                     && self.files.write(io::sink())?.digest == Digest::of_stream(pack.part(&pack.files)?)?
                     && (self.has_stamp_of(&pack) || self.write_packages(io::sink())? == known)
-                    && pack.begins_with(binary)?,
+                    && pack.has_engine(engine)?,
             )
         };
         compare().unwrap_or(false)
     }
 
-    /// `binary` is the executable `smrcloud`. One of the `earlier` packs may have the same packages.
+    /// The pack names the engine with this digest. One of the `earlier` packs may have the same packages.
     ///
     /// # Errors
     /// A file cannot be read or written.
     pub fn write(
         &self,
-        binary: &Path,
+        engine: Digest,
         secret: Option<Secret>,
         earlier: &[PathBuf],
         to: &Path,
@@ -57,7 +56,7 @@ impl Draft {
         let write = || {
             let pack =
                 Paced::create(to).map(|it| if earlier.is_empty() { it.without_syncs() } else { it })?;
-            let mut pack = BufWriter::with_capacity(1 << 20, begin(binary, pack)?);
+            let mut pack = BufWriter::with_capacity(1 << 20, begin(engine, pack)?);
             let packages = match &same {
                 Some(same) => {
                     pack.get_mut().append(same.part(&same.packages)?)?;
@@ -89,8 +88,7 @@ impl Pack {
     }
 }
 
-/// Writes `binary` at the beginning of a pack.
-pub(crate) fn begin(binary: &Path, mut pack: Paced) -> io::Result<Paced> {
-    let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", binary.display()));
-    pack.append(File::open(binary).map_err(named)?).map(|()| pack)
+/// Names the engine at the beginning of a pack.
+pub(crate) fn begin(engine: Digest, mut pack: Paced) -> io::Result<Paced> {
+    pack.write_all(smr_os::engine::header(engine).as_bytes()).map(|()| pack)
 }

@@ -1,11 +1,14 @@
-//! Packs an application in another language into one executable. Releases, rehearsals and agents then treat
-//! it like any program: as a file that its digest names.
+//! Packs an application in another language into one file. Releases, rehearsals and agents then treat it like
+//! any program: as a file that its digest names.
 //!
 //! ```text
-//!   smrcloud | tar of the packages | tar of the files | manifest (JSON) | bytes of the last two | MAGIC
+//!   engine | tar of the packages | tar of the files | manifest (JSON) | bytes of the last two | MAGIC
 //! ```
 //!
-//! The loader of the system ignores all that follows `smrcloud`, whose `main` finds it by the last bytes.
+//! The first part is a line that [names the engine](smr_os::engine), so the digest of a pack covers that too.
+//! A pack that travels alone has the engine itself there. The loader of the system ignores all that follows
+//! it, and its `main` finds that by the last bytes.
+//!
 //! Equal files give equal archives, whatever their times and owners are.
 //!
 //! The *files* are those of the application itself, and are unpacked at each start. The *packages* are its
@@ -119,7 +122,14 @@ impl Stored {
     }
 }
 
-/// An executable with an application in it.
+/// The `smrcloud` that runs new packs.
+#[derive(Clone, Copy, Debug)]
+pub struct Engine<'a> {
+    pub binary: &'a Path,
+    pub digest: Digest,
+}
+
+/// A file with an application in it.
 #[derive(Debug)]
 pub struct Pack {
     pub manifest: Manifest,
@@ -160,7 +170,7 @@ impl Pack {
         Pack::read(File::open(path)?)?.ok_or_else(|| io::Error::other("it has no application in it"))
     }
 
-    /// A mode in which only the `smrcloud` in this pack can run its application.
+    /// A mode in which only the engine of this pack can run its application.
     #[must_use]
     pub fn removed_mode(&self) -> Option<RemovedMode> {
         self.removed_mode
@@ -197,14 +207,14 @@ impl Pack {
         })
     }
 
-    /// Writes the same application with `binary` as its `smrcloud`.
+    /// Writes the same application for the engine with this digest.
     ///
     /// # Errors
     /// A file cannot be read or written, or the pack has a removed mode.
-    pub fn repack(&self, binary: &Path, to: &Path) -> io::Result<()> {
+    pub fn repack(&self, engine: Digest, to: &Path) -> io::Result<()> {
         self.check_mode()?;
         let rest = self.packages.start..self.file.metadata()?.len();
-        draft::begin(binary, Paced::create(to)?)?.append(self.part(&rest)?)
+        draft::begin(engine, Paced::create(to)?)?.append(self.part(&rest)?)
     }
 
     /// Writes the same application with the `smrcloud` of `other`.
@@ -224,14 +234,14 @@ impl Pack {
         are_equal(self.part(&(0..self.packages.start))?, other.part(&(0..other.packages.start))?)
     }
 
-    /// Whether `binary` is the `smrcloud` in this pack.
+    /// Whether this pack names `engine`, or contains it.
     ///
     /// # Errors
     /// A file cannot be read.
-    pub fn begins_with(&self, binary: &Path) -> io::Result<bool> {
-        let binary = File::open(binary)?;
-        Ok(binary.metadata()?.len() == self.packages.start
-            && are_equal(binary, self.part(&(0..self.packages.start))?)?)
+    pub fn has_engine(&self, engine: Engine<'_>) -> io::Result<bool> {
+        let own = || self.part(&(0..self.packages.start));
+        Ok(are_equal(smr_os::engine::header(engine.digest).as_bytes(), own()?)?
+            || are_equal(File::open(engine.binary)?, own()?)?)
     }
 
     fn check_mode(&self) -> io::Result<()> {

@@ -1,10 +1,12 @@
 //! Writes an executable on a disk that replicas use. Their logs wait while a file is synced, so a large one
 //! is synced in parts.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+use smr_os::files::{FileError, is_gone};
 
 pub const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 
@@ -58,4 +60,18 @@ impl Write for Paced {
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
     }
+}
+
+/// Replaces `to` by a synced copy. A hard link would change with the original.
+///
+/// # Errors
+/// An IO error. No part of the copy stays.
+pub fn write_copy(from: impl Read, to: &Path) -> Result<(), FileError> {
+    let write = || {
+        fs::remove_file(to).or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })?;
+        let mut copy = Paced::create(to)?;
+        let copied = copy.append(from).and_then(|()| copy.file.sync_all());
+        copied.inspect_err(|_| drop(fs::remove_file(to)))
+    };
+    write().map_err(|error| FileError::io(to, error))
 }

@@ -2,6 +2,7 @@ mod languages;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use smr_plan::Commands;
@@ -9,13 +10,16 @@ use tempfile::TempDir;
 
 use super::*;
 
+static ENGINE: LazyLock<Engine<'static>> =
+    LazyLock::new(|| Engine { binary: Path::new("Cargo.toml"), digest: Digest([1; 32]) });
+
 /// The directory of a description. Each file contains its own name.
 struct Project(TempDir);
 
 impl Project {
     fn with(files: &[&str]) -> Project {
         let project = Project(tempfile::tempdir().unwrap());
-        for name in ["home/admin.key", "../smrcloud"].iter().chain(files) {
+        for name in ["home/admin.key"].iter().chain(files) {
             fs::create_dir_all(project.path(name).parent().unwrap()).unwrap();
             fs::write(project.path(name), name).unwrap();
         }
@@ -51,7 +55,7 @@ impl Project {
 
     fn pack(&self, line: &str, files: &[&str]) -> Result<Vec<u8>, PackError> {
         let _ = fs::remove_file(self.path("../pack"));
-        self.draft(line, files)?.write(&self.path("../smrcloud"), None, &[], &self.path("../pack"))?;
+        self.draft(line, files)?.write(ENGINE.digest, None, &[], &self.path("../pack"))?;
         Ok(fs::read(self.path("../pack")).unwrap())
     }
 
@@ -149,30 +153,33 @@ fn a_plain_file_is_no_pack_and_a_damaged_one_is_an_error() {
 
 #[test]
 fn another_smrcloud_changes_the_pack_and_not_its_contents() {
-    let project = Project::with(&["a.js", "node_modules/b/index.js", "../newer"]);
+    let project = Project::with(&["a.js", "node_modules/b/index.js"]);
     project.pack("node a.js", &[]).unwrap();
-    let [old, new, binary, newer] =
-        ["../pack", "../new", "../smrcloud", "../newer"].map(|it| project.path(it));
-    Pack::open(&old).unwrap().repack(&newer, &new).unwrap();
+    let [old, new, whole] = ["../pack", "../new", "../whole"].map(|it| project.path(it));
+    let newer = Engine { binary: Path::new("src/lib.rs"), digest: Digest([2; 32]) };
+    Pack::open(&old).unwrap().repack(newer.digest, &new).unwrap();
+    fs::copy(ENGINE.binary, smr_os::engine::of(&old).unwrap()).unwrap();
+    io::copy(&mut smr_os::engine::self_contained(&old).unwrap(), &mut File::create(&whole).unwrap()).unwrap();
     assert_eq!(Pack::open(&old).unwrap().contents().unwrap(), Pack::open(&new).unwrap().contents().unwrap());
-    let is_in = |pack, binary| project.draft("node a.js", &[]).unwrap().is_in(pack, binary, None);
-    assert!(is_in(&old, &binary) && is_in(&new, &newer) && !is_in(&old, &newer));
+    let is_in = |pack, engine| project.draft("node a.js", &[]).unwrap().is_in(pack, engine, None);
+    assert!(is_in(&old, *ENGINE) && is_in(&new, newer) && !is_in(&old, newer));
+    assert!(is_in(&whole, *ENGINE) && !is_in(&whole, newer));
     project.write("a.js", "edited");
     let [copied, read] =
         [("../copied", std::slice::from_ref(&old)), ("../read", &[])].map(|(name, earlier)| {
             project
                 .draft("node a.js", &[])
                 .unwrap()
-                .write(&binary, None, earlier, &project.path(name))
+                .write(ENGINE.digest, None, earlier, &project.path(name))
                 .unwrap();
             fs::read(project.path(name)).unwrap()
         });
-    assert!(copied == read && !is_in(&old, &binary));
+    assert!(copied == read && !is_in(&old, *ENGINE));
     project.write("a.js", "a.js");
     project.write("node_modules/b/index.js", "node_modules/b/index.js");
-    assert!(is_in(&old, &binary), "the same package was installed again");
+    assert!(is_in(&old, *ENGINE), "the same package was installed again");
     project.write("node_modules/b/index.js", "upgraded");
-    assert!(!is_in(&old, &binary));
+    assert!(!is_in(&old, *ENGINE));
 }
 
 #[test]
@@ -180,7 +187,7 @@ fn a_stored_pack_opens_and_is_repacked_with_its_secret_unless_it_has_a_removed_m
     let project = Project::with(&["run"]);
     let today = project.pack("./run", &[]).unwrap();
     let pack = Pack::open(&project.path("../pack")).unwrap();
-    let [binary, old, new] = ["../smrcloud", "../old", "../new"].map(|name| project.path(name));
+    let [old, new] = ["../old", "../new"].map(|name| project.path(name));
     let secret = Secret::random();
     let rules = |is_deterministic: bool, is_strict: bool| {
         let rules = serde_json::json!({
@@ -201,10 +208,10 @@ fn a_stored_pack_opens_and_is_repacked_with_its_secret_unless_it_has_a_removed_m
         fs::write(&old, [front, manifest.as_bytes(), sizes.as_flattened(), &MAGIC].concat()).unwrap();
         let stored = Pack::open(&old).unwrap();
         assert_eq!((stored.removed_mode(), stored.contents().unwrap()), (mode, pack.contents().unwrap()));
-        let refusal = stored.repack(&binary, &new).err().map(|error| error.to_string());
+        let refusal = stored.repack(ENGINE.digest, &new).err().map(|error| error.to_string());
         assert_eq!(refusal, mode.map(|mode| mode.to_string()));
         assert_eq!(pack.is_in(&old, Some(secret)), mode.is_none());
-        assert_eq!(project.draft("./run", &[]).unwrap().is_in(&old, &binary, Some(secret)), mode.is_none());
+        assert_eq!(project.draft("./run", &[]).unwrap().is_in(&old, *ENGINE, Some(secret)), mode.is_none());
     }
     assert_eq!(Pack::open(&new).unwrap().secret, Some(secret));
 }
@@ -220,13 +227,13 @@ fn an_image_is_pinned_by_its_contents_and_a_stored_one_also_by_its_id() {
 #[test]
 fn the_secret_is_a_part_of_the_pack_but_not_of_the_application() {
     let project = Project::with(&["a.js"]);
-    let (binary, draft) = (project.path("../smrcloud"), project.draft("node a.js", &[]).unwrap());
+    let draft = project.draft("node a.js", &[]).unwrap();
     let [handed, bound] = ["../handed", "../bound"].map(|name| project.path(name));
-    draft.write(&binary, None, &[], &handed).unwrap();
+    draft.write(ENGINE.digest, None, &[], &handed).unwrap();
     let (pack, secret) = (Pack::open(&handed).unwrap(), Some(Secret::random()));
     pack.write_with_secret(secret, &bound).unwrap();
-    assert!(pack.is_in(&bound, secret) && draft.is_in(&bound, &binary, secret));
-    assert!(!pack.is_in(&handed, secret) && !draft.is_in(&handed, &binary, secret));
+    assert!(pack.is_in(&bound, secret) && draft.is_in(&bound, *ENGINE, secret));
+    assert!(!pack.is_in(&handed, secret) && !draft.is_in(&handed, *ENGINE, secret));
     assert_eq!(Pack::open(&bound).unwrap().contents().unwrap(), pack.contents().unwrap());
 }
 

@@ -53,7 +53,7 @@ pub(super) fn prepare(image: &Pinned, secret: Option<Secret>) -> io::Result<Comm
         Pinned::Contents(contents) => find(*contents).map(|image| (image.id, image.env))?,
         Pinned::Id(id) => (id.clone(), BTreeMap::new()),
     };
-    let mut guard = program::command(&program::this());
+    let mut guard = program::command(&program::named());
     let variables = smr_sdk_host::variables(secret, &stated);
     guard.args([GUARD, &image]).args(variables.keys()).envs(&variables);
     // The guard has to survive when the replica kills this process group.

@@ -94,8 +94,17 @@ impl Client {
         self.ask(&Ask::Runs(program), TIMEOUT).await.is_ok_and(|answer| answer == Answer::Is(true))
     }
 
-    /// Sends a program, unless the agent has it.
+    /// Sends a program and its engine, unless the agent has them.
     pub(crate) async fn send_program(&mut self, program: &Path, digest: Digest) -> Result<(), AgentError> {
+        if let Some(engine) = smr_os::engine::of(program)
+            && let Some(digest) = smr_pack::digest_in_name(&engine)
+        {
+            self.send_executable(&engine, digest).await?;
+        }
+        self.send_executable(program, digest).await
+    }
+
+    async fn send_executable(&mut self, program: &Path, digest: Digest) -> Result<(), AgentError> {
         if self.ask(&Ask::Has(digest), TIMEOUT).await? == Answer::Is(true) {
             return Ok(());
         }

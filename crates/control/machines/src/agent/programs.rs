@@ -1,4 +1,4 @@
-//! The programs that an agent received, in files that their digests name.
+//! The programs that an agent received, and their engines, in files that their digests name.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smr_crypto::Digest;
-use smr_node::program::{self, digest};
+use smr_node::program::{self, Stamp, digest};
+use smr_os::engine;
 use smr_os::files::{FileError, private_dir};
 use smr_pack::digest_in_name;
 use tokio::io::AsyncRead;
@@ -55,7 +56,16 @@ impl Programs {
     pub(super) fn claim(&self, program: Digest) -> bool {
         let (path, mut claims) = (self.path(program), self.claims());
         *claims.entry(path.clone()).or_default() += 1;
-        path.exists()
+        path.exists() && self.share_own_engine(&path).is_ok()
+    }
+
+    /// An agent says that it has its own program. So it has to put that beside a pack which names it.
+    fn share_own_engine(&self, pack: &Path) -> io::Result<()> {
+        let own = engine::of(pack).filter(|engine| digest_in_name(engine) == Some(self.own.0));
+        let (stamp, running) = (|path| Stamp::of(path).ok(), program::this());
+        // Another build may have taken the name of this one.
+        let from = if stamp(&self.own.1) == stamp(&running) { &self.own.1 } else { &running };
+        own.map_or(Ok(()), |to| engine::share(from, &to))
     }
 
     pub(super) fn lend(&self, program: &Path) -> Loan {
@@ -79,7 +89,8 @@ impl Programs {
         if received != program {
             return Err(ReceiveError::Other { received });
         }
-        fs::rename(&part, self.path(program)).map_err(|error| FileError::io(&part, error).into())
+        let kept = self.share_own_engine(&part).and_then(|()| fs::rename(&part, self.path(program)));
+        kept.map_err(|error| FileError::io(&part, error).into())
     }
 
     /// Deletes a program that was received, unless it was claimed during the loan. After a failure, the next
@@ -91,11 +102,13 @@ impl Programs {
         }
     }
 
-    /// Deletes all programs but these. The administrator has the others.
+    /// Deletes all programs but these and their engines. The administrator has the others.
     pub(super) fn keep_only(&self, programs: &[Digest]) -> io::Result<()> {
+        let files = programs.iter().map(|program| self.path(*program));
+        let kept = Vec::from_iter(files.flat_map(|file| [engine::of(&file), Some(file)]).flatten());
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
-            if programs.iter().all(|program| path != self.path(*program)) {
+            if !kept.contains(&path) {
                 fs::remove_file(path)?;
             }
         }

@@ -168,14 +168,20 @@ async fn fetch_programs(
     let programs = Programs::of(service);
     let Some(runs) = programs.runs()? else { return Ok(true) };
     let builds = runs.program.digests();
-    for program in &builds | &runs.staged.map(|staged| staged.program.digests()).unwrap_or_default() {
+    let fetch = async |program| {
         let to = &programs.path(program);
         for kept in record.replicas.iter().take_while(|_| !to.exists()) {
             // The next agent may have it.
             let _ = provider.transfer(&kept.handle, Transfer::FetchProgram { program, to }).await;
         }
+    };
+    for program in &builds | &runs.staged.map(|staged| staged.program.digests()).unwrap_or_default() {
+        fetch(program).await;
+        if let Some(engine) = programs.engine_of(program) {
+            fetch(engine).await;
+        }
     }
-    Ok(builds.iter().all(|program| programs.path(*program).exists()))
+    Ok(programs.with_engines(builds).iter().all(|program| programs.path(*program).exists()))
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,12 +1,11 @@
 //! Packs and fuzzes a described program for another machine, which must not execute it.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_node::program::digest;
+use smr_os::engine::self_contained;
 use smr_os::files::FileError;
 use smr_plan::{Atomicity, Blueprint};
 use smr_records::error::DeployError;
@@ -57,7 +56,11 @@ pub async fn hand_over(
     warnings.extend(fuzzed.warnings);
     let losses = fuzzed.losses.into_iter().flat_map(|(_, losses)| losses).collect();
     let file = &described.files()[0];
-    let copied = File::open(file).and_then(|mut program| io::copy(&mut program, &mut to));
-    copied.and_then(|_| to.flush()).map_err(|error| FileError::io(file, error))?;
-    Ok(HandedOver { sha256: digest(file)?, is_atomic: atomicity == Atomicity::Atomic, warnings, losses })
+    let mut copy = || {
+        io::copy(&mut self_contained(file)?, &mut to)?;
+        to.flush()?;
+        Digest::of_stream(self_contained(file)?)
+    };
+    let sha256 = copy().map_err(|error| FileError::io(file, error))?;
+    Ok(HandedOver { sha256, is_atomic: atomicity == Atomicity::Atomic, warnings, losses })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io::{self, Seek};
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -156,7 +157,7 @@ pub(super) async fn ask_at(places: &[Place], pack: &Path, shown: &str) -> Result
     let (place, others) = places.split_first().expect("an image is that of a place");
     let words = &["name", DATA, atomicity::FLAG];
     let ran = if place.cluster().is_some() {
-        let program = File::open(pack).map_err(|error| FileError::io(pack, error))?;
+        let program = in_one_file(pack).map_err(|error| FileError::io(pack, error))?;
         kubernetes::run_once(place, PodVerb::Run { program, words }, PACK_TIMEOUT).await
     } else {
         docker::run_once(place, pack, words, PACK_TIMEOUT).await
@@ -181,8 +182,15 @@ pub(super) async fn ask_at(places: &[Place], pack: &Path, shown: &str) -> Result
     })
 }
 
+/// A temporary file with all that a program needs.
+fn in_one_file(program: &Path) -> io::Result<File> {
+    let mut file = tempfile::tempfile()?;
+    io::copy(&mut smr_os::engine::self_contained(program)?, &mut file)?;
+    file.rewind().map(|()| file)
+}
+
 pub(super) fn asking(program: &Path) -> Command {
-    let mut command = Command::new(program);
+    let mut command = Command::from(smr_os::engine::command(program));
     smr_os::credentials::withhold(command.as_std_mut());
     command.arg("name").stdin(Stdio::null()).kill_on_drop(true);
     command

@@ -1,9 +1,13 @@
 //! Copies the program that a description names.
 
+use std::path::PathBuf;
+
+use futures_util::future::join_all;
 use smr_plan::{Atomicity, Blueprint};
 use smr_records::builds::Builds;
 use smr_records::error::DeployError;
 use smr_records::programs::Programs;
+use smr_records::record_store::RecordStore;
 
 use super::administrator::Administrator;
 use super::described::{Answer, Described};
@@ -14,12 +18,25 @@ impl Administrator<'_> {
         Ok(self.copy_candidate(asked).await?.0)
     }
 
+    /// Whether an agent may be of a release that starts only whole executables. None is, once the service
+    /// runs a `current` program that names its engine.
+    async fn may_have_earlier_agents(&self, current: &[PathBuf]) -> Result<bool, DeployError> {
+        let names_engine = current.iter().any(|program| smr_os::engine::of(program).is_some());
+        let record =
+            self.service.record()?.filter(|record| !names_engine && record.agents().next().is_some());
+        let Some(record) = record else { return Ok(false) };
+        let is_upgrade = Programs::of(self.service).runs()?.is_none_or(|runs| runs.program.is_outdated());
+        let answers = join_all(record.replicas.iter().map(|it| self.provider.is_outdated(&it.handle))).await;
+        Ok(is_upgrade || answers.into_iter().any(|is_outdated| is_outdated.unwrap_or(true)))
+    }
+
     /// As [`Self::copy_program`], with the kind that the builds declare.
     pub(super) async fn copy_candidate(
         &mut self,
         asked: &Blueprint,
     ) -> Result<(Builds, Atomicity), DeployError> {
-        let described = Described::of(self.service, asked, self.options).await?;
+        let mut described = Described::of(self.service, asked, self.options).await?;
+        described.has_earlier_agents = self.may_have_earlier_agents(&described.current).await?;
         let Answer { name, atomicity, warnings } = described.ask().await?;
         self.program_warnings = warnings;
         match self.service.genesis().filter(|genesis| genesis.application != name) {

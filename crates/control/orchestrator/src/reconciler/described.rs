@@ -14,6 +14,7 @@ use smr_os::files::FileError;
 use smr_pack::{PACKAGES_DIR, Pack, PackError, Scratch};
 use smr_plan::{Application, Atomicity, Blueprint};
 use smr_records::builds::Builds;
+use smr_records::engines::Engines;
 use smr_records::error::DeployError;
 use smr_records::options::{DeployOptions, ProgramSource};
 use smr_records::programs::Programs;
@@ -36,6 +37,8 @@ pub struct Described {
     pub(super) cache: PathBuf,
     /// Whether the files have run the service before; see [`DeployOptions::application`].
     are_known: bool,
+    /// Whether agents of an earlier release will start the packs. They are replaced only afterwards.
+    pub(super) has_earlier_agents: bool,
     /// For each build, the places of its replicas by their images. `None` stands for all other places. A
     /// build without an entry is asked on this machine.
     images: Vec<Images>,
@@ -100,14 +103,14 @@ impl Described {
     ) -> Result<Described, PackError> {
         let application = blueprint.application.clone();
         let packing = application.is_separate().then(|| Scratch::create(dir.to_owned())).transpose()?;
-        let secret = Some(next_secret(service));
+        let (secret, binary) = (Some(next_secret(service)), &options.machine.binary);
         let (mut files, mut warnings) = (Vec::new(), Vec::new());
         for (build, source) in Source::all(service.home(), blueprint, options).await?.into_iter().enumerate()
         {
             warnings.extend(source.warnings(current.get(build)));
             files.push(source.into_file(
                 &current,
-                &options.machine.binary,
+                (binary, || Engines::in_home(service.home()).place(binary, dir)),
                 secret,
                 dir.join(build.to_string()),
             )?);
@@ -118,6 +121,7 @@ impl Described {
             packing,
             cache: dir.join(PACKAGES_DIR),
             are_known: matches!(options.program, ProgramSource::Recovered { .. }),
+            has_earlier_agents: false,
             images: Vec::new(),
             current,
             syncing: BTreeMap::new(),
@@ -170,6 +174,8 @@ impl Described {
                 self.check_format(index, declared(original).await)?;
             }
             let mut build = match self.syncing.get(&index).and_then(Syncing::digest) {
+                _ if matches!(self.application, Application::Builtin(_)) => programs.add_engine(original)?,
+                Some(_) if self.has_earlier_agents => programs.add_self_contained(original)?,
                 Some(digest) => programs.take(original, digest)?,
                 None => programs.add(original)?,
             };
@@ -310,5 +316,5 @@ pub(super) fn is_script(program: &Path) -> Result<bool, FileError> {
     let mut start = Vec::new();
     let read = File::open(program).and_then(|file| file.take(2).read_to_end(&mut start));
     read.map_err(|error| FileError::io(program, error))?;
-    Ok(start == b"#!")
+    Ok(start == b"#!" && smr_os::engine::of(program).is_none())
 }

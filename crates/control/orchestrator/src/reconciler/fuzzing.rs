@@ -174,7 +174,8 @@ impl Described {
 
     fn subject(&self, build: usize, blueprint: &Blueprint, options: &DeployOptions) -> Subject {
         let absolute = |path: &Path| OsString::from(path::absolute(path).unwrap_or(path.into()));
-        let mut command = vec![absolute(&self.files[build]), TRIAL_VERB.into()];
+        let mut command = smr_os::engine::words(absolute(&self.files[build]).as_ref());
+        command.push(TRIAL_VERB.into());
         if let Some(dir) = self.packing.as_ref().map(Scratch::path) {
             command.extend([absolute(&dir.join(TRIAL_VERB)), PACKAGES_FLAG.into(), absolute(&self.cache)]);
         }

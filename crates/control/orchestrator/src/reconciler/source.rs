@@ -1,6 +1,7 @@
-//! Where the executable of each described build comes from. A pack has the size of `smrcloud` and all
+//! Where the executable of each described build comes from. A pack has the size of all its
 //! packages, so it is written only if the service lacks it, and only once.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -9,9 +10,10 @@ use std::sync::{Arc, OnceLock};
 use smr_crypto::Digest;
 use smr_node::program::digest;
 use smr_os::files::FileError;
-use smr_pack::{Draft, Pack, PackError, Packer, confinement, is_confined, upload};
+use smr_pack::{Draft, Engine, Pack, PackError, Packer, confinement, is_confined, upload};
 use smr_plan::{Application, Backups, Blueprint, Place};
 use smr_records::blueprint::is_on_disk;
+use smr_records::engines::Engines;
 use smr_records::options::{DeployOptions, ProgramSource};
 use smr_records::programs::Programs;
 use smr_records::secret::next_secret;
@@ -19,6 +21,8 @@ use smr_records::service::ServiceDir;
 use smr_sdk_host::Secret;
 
 pub(super) enum Source {
+    /// The application is built in.
+    Engine,
     File(PathBuf),
     Draft(Box<Draft>),
     /// A pack whose application gets the current `smrcloud`.
@@ -48,10 +52,7 @@ impl Source {
             return Ok(vec![Source::handed_over(file)?]);
         }
         if !options.program.packs().is_empty() {
-            let is_repacked =
-                matches!(options.program, ProgramSource::Release { .. } | ProgramSource::Upgraded(_))
-                    && blueprint.application.is_separate();
-            let source = if is_repacked { Source::Earlier } else { Source::File };
+            let source = if blueprint.application.is_separate() { Source::Earlier } else { Source::File };
             return Ok(options.program.packs().iter().cloned().map(source).collect());
         }
         let packer = Packer {
@@ -64,7 +65,7 @@ impl Source {
         let mut sources = Vec::new();
         for build in 0..blueprint.builds().len().max(1) {
             sources.push(match blueprint.program_of(build) {
-                Application::Builtin(_) => Source::File(options.machine.binary.clone()),
+                Application::Builtin(_) => Source::Engine,
                 Application::Program(path) => Source::File(options.base.join(path)),
                 Application::Command(commands)
                     if let Some(offered) = &options.machine.offered_interpreters =>
@@ -96,7 +97,7 @@ impl Source {
     pub(super) fn warnings(&self, current: Option<&PathBuf>) -> Vec<String> {
         let manifest = |pack: &PathBuf| Some(Pack::open(pack).ok()?.manifest);
         match self {
-            Source::File(_) | Source::HandedOver(_) => Vec::new(),
+            Source::Engine | Source::File(_) | Source::HandedOver(_) => Vec::new(),
             Source::Draft(draft) => draft.warnings.clone(),
             Source::Earlier(pack) => {
                 let both = manifest(pack).zip(current.and_then(manifest));
@@ -105,29 +106,34 @@ impl Source {
         }
     }
 
-    /// The executable: one of the `current` ones if that has the same pack, and else a new one at `to`.
-    /// An earlier release keeps its own secret.
+    /// The program: one of the `current` ones if that has the same pack, and else a new one at `to`.
+    /// `engine` puts `binary` beside that, and returns its digest. An earlier release keeps its own secret.
     pub(super) fn into_file(
         self,
         current: &[PathBuf],
-        binary: &Path,
+        (binary, engine): (&Path, impl Fn() -> Result<Digest, FileError>),
         secret: Option<Secret>,
         to: PathBuf,
     ) -> Result<PathBuf, PackError> {
         match self {
+            Source::Engine => Ok(binary.to_owned()),
             Source::File(file) => Ok(file),
-            Source::Draft(draft) => match current.iter().find(|pack| draft.is_in(pack, binary, secret)) {
-                Some(pack) => Ok(pack.clone()),
-                None => draft.write(binary, secret, current, &to).map(|()| to),
-            },
+            Source::Draft(draft) => {
+                let engine = Engine { binary, digest: engine()? };
+                match current.iter().find(|pack| draft.is_in(pack, engine, secret)) {
+                    Some(pack) => Ok(pack.clone()),
+                    None => draft.write(engine.digest, secret, current, &to).map(|()| to),
+                }
+            }
             Source::HandedOver(pack) => {
                 pack.write_with_secret(secret, &to).map_err(|error| FileError::io(&to, error))?;
                 Ok(to)
             }
-            Source::Earlier(pack) => match Pack::open(&pack).and_then(|pack| pack.repack(binary, &to)) {
-                Ok(()) => Ok(to),
-                Err(error) => Err(FileError::io(&pack, error).into()),
-            },
+            Source::Earlier(file) => {
+                let engine = engine()?;
+                let repacked = Pack::open(&file).and_then(|pack| pack.repack(engine, &to));
+                Ok(repacked.map(|()| to).map_err(|error| FileError::io(&file, error))?)
+            }
         }
     }
 }
@@ -168,11 +174,15 @@ pub(crate) async fn is_another(service: &ServiceDir, blueprint: &Blueprint, opti
     let Ok(runs) = programs.runs() else { return false };
     // Its replicas run the executable of an earlier release, or an unknown one.
     let Some(runs) = runs else { return is_on_disk(blueprint) };
+    let binary = &options.machine.binary;
+    let engine = LazyCell::new(|| Engines::in_home(service.home()).digest(binary).ok());
+    let engine = || engine.map(|digest| Engine { binary, digest });
     let differs = |(source, current): (&Source, Digest)| match source {
-        Source::Draft(draft) => !draft.is_in(&programs.path(current), &options.machine.binary, secret),
+        Source::Engine => engine().is_some_and(|it| it.digest != current),
+        Source::Draft(draft) => engine().is_none_or(|it| !draft.is_in(&programs.path(current), it, secret)),
         Source::HandedOver(pack) => !pack.is_in(&programs.path(current), secret),
         Source::Earlier(pack) => {
-            !Pack::open(pack).and_then(|it| it.begins_with(&options.machine.binary)).unwrap_or(false)
+            engine().is_none_or(|it| !Pack::open(pack).and_then(|pack| pack.has_engine(it)).unwrap_or(false))
         }
         Source::File(file) => digest(file).is_ok_and(|it| it != current),
     };
@@ -213,7 +223,7 @@ mod tests {
             let source = Source::all(dir.path(), &blueprint, &options).await.ok()?.remove(0);
             let pack = source.into_file(
                 &[],
-                &options.machine.binary,
+                (&options.machine.binary, || Ok(Digest::default())),
                 None,
                 dir.path().join(format!("{program}-{places}")),
             );

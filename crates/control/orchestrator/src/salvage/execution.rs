@@ -199,7 +199,7 @@ async fn run(
     keys: &Path,
     dispute: Option<String>,
 ) -> Result<(), String> {
-    let mut command = Command::new(program);
+    let mut command = Command::from(smr_os::engine::command(program));
     smr_os::credentials::withhold(command.as_std_mut());
     command.arg(VERB).arg(draft).arg(me.to_string()).arg(keys);
     // The program may print for each command of the log.

@@ -126,13 +126,16 @@ impl Jobs {
     }
 }
 
-/// The files of the current and the staged builds. A built-in application is in every `smrcloud`.
+/// The files of the current and the staged builds, and of their engines. A built-in application is in every
+/// `smrcloud`.
 pub(super) fn programs(service: &ServiceDir, record: &Record) -> BTreeMap<Digest, PathBuf> {
     let (copies, is_builtin) =
         (Programs::of(service), matches!(record.blueprint.application, Application::Builtin(_)));
     let Some(runs) = copies.runs().ok().flatten().filter(|_| !is_builtin) else { return BTreeMap::new() };
     let builds = runs.program.all().chain(runs.staged.iter().flat_map(|staged| staged.program.all()));
-    builds.map(|it| (it.digest, it.original.clone().unwrap_or_else(|| copies.path(it.digest)))).collect()
+    let engines = builds.clone().filter_map(|it| copies.engine_of(it.digest)).map(|it| (it, copies.path(it)));
+    let files = builds.map(|it| (it.digest, it.original.clone().unwrap_or_else(|| copies.path(it.digest))));
+    files.chain(engines).collect()
 }
 
 fn log(archive: &Archive, slots: &[EndedSlot]) -> Result<Outcome, ArchiverError> {

@@ -374,10 +374,7 @@ fn read(
     let (contents, genesis, keys, _) = open_header(header, sections.iter().map(Section::digest).collect())?;
     let stored = Snapshot::of_sections(sections);
     let state = smr_migrate::state(&stored, &genesis).map_err(wrong)?;
-    let builds = match dir.filter(|_| smr_migrate::needs_conversion(&stored)) {
-        Some(dir) => Build::upgraded(&builds, dir)?,
-        None => builds,
-    };
+    let builds = if smr_migrate::needs_conversion(&stored) { Build::upgradable(builds) } else { builds };
     Ok((Backup::new(contents, keys, genesis, state)?, builds))
 }
 

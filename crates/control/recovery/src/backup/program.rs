@@ -1,6 +1,6 @@
 //! The program of a service in its backup: each build, as the replicas run it. A build of a `command` is a
-//! [pack](smr_pack), and has the files of the application. A built-in application is in every `smrcloud`,
-//! so its backup has no program.
+//! [pack](smr_pack), and has the files of the application. A restore gives it the restoring `smrcloud` as
+//! its engine. A built-in application is in every `smrcloud`, so its backup has no program.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -46,19 +46,11 @@ impl Build {
         Ok(Build { digest, file })
     }
 
-    /// The `builds` of an earlier release with this `smrcloud`, on the disk of `dir`. There are none if one
-    /// is a Rust program, or needs a mode that is gone. A restore then takes the described program.
-    pub(crate) fn upgraded(builds: &[Build], dir: &Path) -> io::Result<Vec<Build>> {
-        let open =
-            |build: &Build| Pack::open(&build.path()).ok().filter(|pack| pack.removed_mode().is_none());
-        let packs: Option<Vec<Pack>> = builds.iter().map(open).collect();
-        let repack = |pack: &Pack| {
-            let scratch = tempfile::tempdir_in(dir)?;
-            let file = scratch.path().join("program");
-            pack.repack(&smr_node::program::this(), &file)?;
-            Build::open(&file, Digest::of_stream(File::open(&file)?)?)
-        };
-        packs.iter().flatten().map(repack).collect()
+    /// The `builds` of an earlier release that this `smrcloud` can run. There are none if one is a Rust
+    /// program, or needs a mode that is gone. A restore then takes the described program.
+    pub(crate) fn upgradable(builds: Vec<Build>) -> Vec<Build> {
+        let runs = |build: &Build| Pack::open(&build.path()).is_ok_and(|pack| pack.removed_mode().is_none());
+        if builds.iter().all(runs) { builds } else { Vec::new() }
     }
 
     /// A path of the file for this process, as long as the build exists.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use smr_archive::Archive;
 use smr_crypto::Digest;
 use smr_os::files::{FileError, private_dir};
-use smr_pack::{PROGRAMS_DIR, is_confined};
+use smr_pack::{PROGRAMS_DIR, digest_in_name, is_confined};
 use smr_records::service::{Home, remove_tree};
 
 use super::Unrecovered;
@@ -40,11 +40,11 @@ impl<'a> Copies<'a> {
         Ok(dir)
     }
 
-    /// The executable file of a build. Those of all builds are in one directory.
+    /// The file of a build. All builds and their engines are in one directory.
     pub(super) fn file(&self, build: Digest) -> Result<PathBuf, Unrecovered> {
-        let path = self.dir.join(PROGRAMS_DIR).join(build.to_string());
-        if !path.exists() {
-            self.fetch(build, &path)?;
+        let path = self.fetch(build)?;
+        if let Some(engine) = smr_os::engine::of(&path).and_then(|engine| digest_in_name(&engine)) {
+            self.fetch(engine)?;
         }
         if self.needs_confinement && !is_confined(&path) {
             Err(Unrecovered::Unconfined(build))
@@ -53,26 +53,28 @@ impl<'a> Copies<'a> {
         }
     }
 
-    fn fetch(&self, build: Digest, path: &Path) -> Result<(), Unrecovered> {
+    fn fetch(&self, build: Digest) -> Result<PathBuf, Unrecovered> {
+        let path = self.dir.join(PROGRAMS_DIR).join(build.to_string());
+        if path.exists() {
+            return Ok(path);
+        }
         if !self.archive.programs()?.contains(&build) {
             return Err(Unrecovered::NoProgram(build));
         }
         let bytes = self.archive.program(&build)?;
-        let file = File::options().write(true).create_new(true).mode(0o700).open(path);
-        Ok(file.and_then(|mut file| file.write_all(&bytes)).map_err(|error| FileError::io(path, error))?)
+        let file = File::options().write(true).create_new(true).mode(0o700).open(&path);
+        file.and_then(|mut file| file.write_all(&bytes)).map_err(|error| FileError::io(&path, error))?;
+        Ok(path)
     }
 
-    /// They outlast the directory. Those of an earlier release are [upgraded](Build::upgraded).
+    /// They outlast the directory. Of an earlier release, it gives only [upgradable](Build::upgradable) ones.
     pub(super) fn builds(&self, digests: &[Digest], are_outdated: bool) -> Result<Vec<Build>, Unrecovered> {
         let open = |build: &Digest| -> Result<Build, Unrecovered> {
             let path = self.file(*build)?;
             Ok(Build::open(&path, *build).map_err(|error| FileError::io(&path, error))?)
         };
         let builds = digests.iter().map(open).collect::<Result<Vec<_>, _>>()?;
-        if !are_outdated {
-            return Ok(builds);
-        }
-        Ok(Build::upgraded(&builds, &self.dir).map_err(|error| FileError::io(&self.dir, error))?)
+        Ok(if are_outdated { Build::upgradable(builds) } else { builds })
     }
 }
 

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::thread;
 
 use smr_archive::{Archive, Point, Route};
@@ -164,7 +164,7 @@ fn first(builds: &[Digest]) -> Digest {
 
 fn start(program: &Path, dir: &Path) -> io::Result<(Child, UnixStream)> {
     let (own, other) = UnixStream::pair()?;
-    let mut command = Command::new(program);
+    let mut command = smr_os::engine::command(program);
     command.arg(VERB).arg(dir).arg(STREAM);
     command.stdin(OwnedFd::from(other)).stdout(Stdio::null()).stderr(Stdio::piped());
     smr_os::credentials::withhold(&mut command);

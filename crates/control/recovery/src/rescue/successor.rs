@@ -165,7 +165,7 @@ impl Successor {
         let mut options = DeployOptions { initial: Some(initial), ..options.clone() };
         // The description may be gone, and its paths were relative to it.
         if !matches!(blueprint.application, Application::Builtin(_)) {
-            let old = Programs::at(before(aside).join(programs::DIR));
+            let old = Programs::moved(service, before(aside).join(programs::DIR));
             let runs = old.runs()?.ok_or_else(|| DeployError::NoProgram { name: service.name().clone() })?;
             let builds = upgraded.unwrap_or(runs.program);
             let builds = builds.all().map(|build| old.file(build)).collect::<Result<Vec<_>, _>>()?;

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use smr_crypto::IdentityKey;
 use smr_orchestrator::check_machine;
 use smr_orchestrator::salvage::execution::{Executable, FirstProgram};
-use smr_os::files::{FileError, private_dir};
+use smr_os::files::FileError;
 use smr_pack::Pack;
 use smr_plan::{Application, Blueprint, RemovedMode};
 use smr_records::builds::{Builds, Program, Runs};
+use smr_records::engines::Engines;
 use smr_records::programs::Programs;
 use smr_records::service::ServiceDir;
 use smr_replica::programs::{Begins, Release};
@@ -35,20 +36,22 @@ pub(super) async fn upgraded(
         |mode: RemovedMode| RescueError::Outdated { why: format!("it needs `{} = false`", mode.key()) };
     blueprint.removed_mode().map_or(Ok(()), |mode| Err(needs(mode)))?;
     let runs = match (application, runs) {
-        (Application::Builtin(_), _) => return Ok(Some(Builds::new(programs.add(binary)?, Vec::new()))),
+        (Application::Builtin(_), _) => {
+            return Ok(Some(Builds::new(programs.add_engine(binary)?, Vec::new())));
+        }
         // Only the log shows which program runs during a staged release.
         (_, Some(runs)) if application.is_separate() && runs.staged.is_none() => runs,
         _ => return Err(RescueError::Outdated { why: "it has to be built or released again".to_owned() }),
     };
-    private_dir(dir)?;
+    let engine = Engines::in_home(service.home()).place(binary, dir)?;
     let repack = |build: &Program| -> Result<Program, RescueError> {
         let (old, new) = (programs.file(build)?, dir.join("program"));
         // A rescue that was killed may have left it.
         let _ = std::fs::remove_file(&new);
         let pack = Pack::open(&old).map_err(|error| FileError::io(&old, error))?;
         pack.removed_mode().map_or(Ok(()), |mode| Err(needs(mode)))?;
-        pack.repack(binary, &new).map_err(|error| FileError::io(&old, error))?;
-        Ok(programs.add(&new)?)
+        pack.repack(engine, &new).map_err(|error| FileError::io(&old, error))?;
+        Ok(programs.add_self_contained(&new)?)
     };
     let mut builds = runs.program.all().map(repack).collect::<Result<Vec<_>, _>>()?;
     // The old executable cannot return after the rescue, so its SDK has to work with the new one.

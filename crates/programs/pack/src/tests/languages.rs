@@ -119,15 +119,15 @@ fn a_project_that_moves_with_its_environment_stays_the_same() {
     let project = with_venv(&["src/own/b.py"]);
     project.write(&format!("{SITE}/own.pth"), &project.path("src").to_string_lossy());
     project.pack(".venv/bin/python app.py", &[]).unwrap();
-    let (pack, binary) = (project.path("../pack").canonicalize().unwrap(), project.path("../smrcloud"));
+    let pack = project.path("../pack").canonicalize().unwrap();
     let moved = Project::with(&[]);
-    let [binary, python] = [binary, project.path("../python")].map(|path| path.canonicalize().unwrap());
+    let python = project.path("../python").canonicalize().unwrap();
     fs::remove_dir_all(moved.path("")).unwrap();
     fs::rename(project.path(""), moved.path("")).unwrap();
     fs::remove_file(moved.path(".venv/bin/python")).unwrap();
     symlink(python, moved.path(".venv/bin/python")).unwrap();
     moved.write(&format!("{SITE}/a/__pycache__/a.pyc"), "compiled");
-    assert!(moved.draft(".venv/bin/python app.py", &[]).unwrap().is_in(&pack, &binary, None));
+    assert!(moved.draft(".venv/bin/python app.py", &[]).unwrap().is_in(&pack, *ENGINE, None));
 }
 
 #[test]

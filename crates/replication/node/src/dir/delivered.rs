@@ -1,7 +1,6 @@
 //! The programs between which a replica follows its log without the administrator; see
 //! [`smr_replica::staging`]. Their files are beside that of its process, and their digests name them.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -51,7 +50,7 @@ pub(crate) fn among(dir: &Path, builds: &[Digest]) -> Option<Digest> {
 }
 
 pub(crate) fn file(program: Digest) -> PathBuf {
-    fs::read_link(program::this()).unwrap_or_else(|_| program::this()).with_file_name(program.to_string())
+    program::location().with_file_name(program.to_string())
 }
 
 /// Notes that this process is about to replace itself for `order`. Returns the number of earlier attempts.

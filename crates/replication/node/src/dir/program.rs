@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,6 +10,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
+use smr_os::engine;
 use smr_os::files::{FileError, Secrecy, is_gone, nofollow, write_atomically};
 use smr_replica::programs::{Right, Running};
 
@@ -34,12 +35,35 @@ pub fn this() -> PathBuf {
     std::env::args_os().next().filter(|_| is_loaded()).map_or_else(|| THIS.into(), PathBuf::from)
 }
 
+/// The pack that this process runs as an [engine](smr_os::engine).
+fn pack() -> Option<PathBuf> {
+    let mut words = std::env::args_os().skip(1);
+    words.next().filter(|word| word == engine::FLAG).and(words.next()).map(PathBuf::from)
+}
+
+/// The file that the log names for this process: its pack, or else its executable.
+#[must_use]
+pub fn named() -> PathBuf {
+    pack().unwrap_or_else(this)
+}
+
+/// Where the [named] file was when this process began.
+#[must_use]
+pub fn location() -> PathBuf {
+    pack().or_else(|| fs::read_link(this()).ok()).unwrap_or_else(this)
+}
+
+/// The arguments of the [named] program.
+pub fn arguments() -> impl Iterator<Item = OsString> {
+    std::env::args_os().skip(if pack().is_some() { 3 } else { 1 })
+}
+
 /// The words that start a program with the C library of this process; see ld.so(8).
 #[must_use]
 pub fn command_line(program: &Path) -> Vec<OsString> {
     let libraries = Path::new(LOADER).parent().expect("the path is absolute");
     let loader = is_loaded().then(|| [LOADER.into(), "--library-path".into(), libraries.into()]);
-    loader.into_iter().flatten().chain([program.into()]).collect()
+    loader.into_iter().flatten().chain(engine::words(program)).collect()
 }
 
 /// The command for [`command_line`].
@@ -73,7 +97,7 @@ pub(crate) fn running(dir: &Path) -> Result<Running, FileError> {
     let program = match PROGRAM.get() {
         Some(program) => *program,
         None => {
-            let program = noted().map_or_else(|| digest(&this()), Ok)?;
+            let program = noted().map_or_else(|| digest(&named()), Ok)?;
             *PROGRAM.get_or_init(|| program)
         }
     };
@@ -81,47 +105,67 @@ pub(crate) fn running(dir: &Path) -> Result<Running, FileError> {
     Ok(Running { program, right })
 }
 
-/// The digest of a program, in a file beside it. Replicas that start at the same time would all read the
-/// whole program, while clients wait for them.
+/// Differs for every other file, and after each write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Note {
-    digest: Digest,
-    /// Device, inode, size and time of the last change. They differ for every other file, and after each
-    /// write.
-    file: (u64, u64, u64, i64, i64),
+pub struct Stamp {
+    device: u64,
+    inode: u64,
+    bytes: u64,
+    modified: (i64, i64),
+    changed: (i64, i64),
 }
 
-impl Note {
-    fn of(program: &Path, digest: Digest) -> io::Result<Note> {
-        let found = fs::metadata(program)?;
-        Ok(Note { digest, file: (found.dev(), found.ino(), found.len(), found.ctime(), found.ctime_nsec()) })
+impl Stamp {
+    /// # Errors
+    /// There is no such file.
+    pub fn of(program: &Path) -> Result<Stamp, FileError> {
+        let found = fs::metadata(program).map_err(|error| FileError::io(program, error))?;
+        Ok(Stamp {
+            device: found.dev(),
+            inode: found.ino(),
+            bytes: found.len(),
+            modified: (found.mtime(), found.mtime_nsec()),
+            changed: (found.ctime(), found.ctime_nsec()),
+        })
+    }
+
+    /// Each link to a file counts as a change. Only SMRCloud writes its copies, so their times of
+    /// modification suffice.
+    fn of_copy(program: &Path) -> Option<Stamp> {
+        Stamp::of(program).ok().map(|stamp| Stamp { changed: (0, 0), ..stamp })
+    }
+
+    /// Notes the digest of the stamped file in `note`, in whose directory only its owner can write. After a
+    /// failure, readers compute the digest themselves.
+    pub fn note(self, digest: Digest, note: &Path) {
+        let json = serde_json::to_vec(&(self, digest)).expect("plain data");
+        let _ = nofollow().create(true).truncate(true).open(note).and_then(|mut file| file.write_all(&json));
+    }
+
+    /// The digest in `note`, unless that is about another file.
+    #[must_use]
+    pub fn noted(self, note: &Path) -> Option<Digest> {
+        let (stamp, digest): (Stamp, Digest) = serde_json::from_slice(&fs::read(note).ok()?).ok()?;
+        (stamp == self).then_some(digest)
     }
 }
 
-/// The file with the note on `program`.
+/// The file with the digest of `program`. Without it, replicas that start at the same time would all read the
+/// whole program, while clients wait for them.
 #[must_use]
 pub fn note_file(program: &Path) -> PathBuf {
     program.with_added_extension("known")
 }
 
-/// Notes the digest of a program, in whose directory only its owner can write.
-///
-/// # Errors
-/// An IO error. Replicas then compute the digest themselves.
-pub fn note(program: &Path, digest: Digest) -> Result<(), FileError> {
-    let path = note_file(program);
-    let note = Note::of(program, digest).and_then(|note| {
-        let mut file = nofollow().create(true).truncate(true).open(&path)?;
-        file.write_all(&serde_json::to_vec(&note)?)
-    });
-    note.map_err(|error| FileError::io(&path, error))
+/// Writes the [`note_file`] of a copy.
+pub fn note(program: &Path, digest: Digest) {
+    if let Some(stamp) = Stamp::of_copy(program) {
+        stamp.note(digest, &note_file(program));
+    }
 }
 
-/// The noted digest of this program. `None` if there is no note, or it is of another file.
 fn noted() -> Option<Digest> {
-    let bytes = fs::read(note_file(&fs::read_link(THIS).ok()?)).ok()?;
-    let note: Note = serde_json::from_slice(&bytes).ok()?;
-    (Note::of(Path::new(THIS), note.digest).ok()? == note).then_some(note.digest)
+    Stamp::of_copy(&named())?.noted(&note_file(&location()))
 }
 
 /// The digest of a file, as `sha256sum` prints it.

@@ -24,7 +24,7 @@ pub(super) fn arguments(dir: &Path, mut listen: SocketAddr) -> Vec<OsString> {
         listen.set_port(published().unwrap_or_default());
     }
     let is_obsolete = |word: &OsString| word == "--die-with-parent" && IS_LET_GO.load(Ordering::Relaxed);
-    let mut words: Vec<_> = std::env::args_os().skip(1).filter(|word| !is_obsolete(word)).collect();
+    let mut words: Vec<_> = program::arguments().filter(|word| !is_obsolete(word)).collect();
     if let Some(address) = words.iter_mut().skip_while(|word| *word != "--listen").nth(1) {
         *address = listen.to_string().into();
     }

@@ -292,7 +292,7 @@ fn execute(
             Ending::State(slot, snapshot) => return Ok((slot, snapshot)),
             // That program executes the same draft.
             Ending::OtherProgram(builds) => {
-                return Err(replacement::exec(copy_of(&builds)?, std::env::args_os().skip(1)).into());
+                return Err(replacement::exec(copy_of(&builds)?, program::arguments()).into());
             }
             Ending::Endless(endless) => {
                 write_note(&dir.join(ENDLESS_FILE), &endless)?;

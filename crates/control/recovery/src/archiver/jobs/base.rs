@@ -3,6 +3,7 @@
 use smr_archive::{BaseWriter, Point};
 use smr_crypto::Digest;
 use smr_node::clock;
+use smr_records::programs::Programs;
 use smr_state::{Chunk, Section};
 use smr_wire::Timestamp;
 
@@ -36,8 +37,9 @@ pub(super) fn take(jobs: &Jobs, opened: &Opened, job: BaseJob) -> Result<Outcome
         drop(sources);
         // The job that uploads the program reports why it is missing.
         let builds = Vec::from_iter(builds.iter().flatten().map(|build| build.digest));
+        let needed = Vec::from_iter(Programs::of(&context.service).with_engines(builds.clone()));
         let header = Header { contents, genesis, keys, certificate: offer.certificate, builds, era: job.era };
-        let (_, bytes) = writer.finish(point, header.encode(), header.builds, clock())?;
+        let (_, bytes) = writer.finish(point, header.encode(), needed, clock())?;
         Ok(Outcome::Based { job, point, bytes })
     })
 }
