@@ -36,7 +36,8 @@ impl Engines {
         Stamp::of(binary)?.noted(&self.0.join(NOTE_FILE)).map_or_else(|| digest(binary), Ok)
     }
 
-    /// Puts `binary` into `dir`, under the digest that it returns. Only the first call for a build reads it.
+    /// Puts `binary` into `dir`, under the digest that it returns. The file is read only if it has changed
+    /// since the last call, or if the home lacks its engine.
     ///
     /// # Errors
     /// An IO error.

@@ -22,7 +22,7 @@ use smr_node::program::{digest, note, note_file};
 use smr_os::engine;
 use smr_os::files::{FileError, Secrecy, check_writers, private_dir, read, read_json, write_atomically};
 use smr_pack::paced::write_copy;
-use smr_pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack, digest_in_name};
+use smr_pack::{PACKAGES_DIR, PROGRAMS_DIR, Pack, named_engine};
 use smr_plan::{Application, Blueprint};
 use smr_wire::Timestamp;
 
@@ -164,7 +164,7 @@ impl Programs {
 
     /// The engine that the copy of a program names.
     pub fn engine_of(&self, program: Digest) -> Option<Digest> {
-        digest_in_name(&engine::of(&self.path(program))?)
+        named_engine(&self.path(program))
     }
 
     /// These programs, and the engines that their copies name.

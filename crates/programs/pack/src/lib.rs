@@ -278,6 +278,11 @@ pub fn digest_in_name(program: &Path) -> Option<Digest> {
     program.file_name()?.to_str()?.parse().ok()
 }
 
+/// The digest of the engine that the pack in this file names.
+pub fn named_engine(pack: &Path) -> Option<Digest> {
+    digest_in_name(&smr_os::engine::of(pack)?)
+}
+
 /// Where the pack in this file unpacks its packages. `None` unless it is a program of a service or an agent.
 #[must_use]
 pub fn packages_of(pack: &Path) -> Option<PathBuf> {

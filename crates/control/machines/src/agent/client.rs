@@ -96,10 +96,8 @@ impl Client {
 
     /// Sends a program and its engine, unless the agent has them.
     pub(crate) async fn send_program(&mut self, program: &Path, digest: Digest) -> Result<(), AgentError> {
-        if let Some(engine) = smr_os::engine::of(program)
-            && let Some(digest) = smr_pack::digest_in_name(&engine)
-        {
-            self.send_executable(&engine, digest).await?;
+        if let Some(engine) = smr_pack::named_engine(program) {
+            self.send_executable(&program.with_file_name(engine.to_string()), engine).await?;
         }
         self.send_executable(program, digest).await
     }

@@ -1,5 +1,5 @@
-//! Where the executable of each described build comes from. A pack has the size of all its
-//! packages, so it is written only if the service lacks it, and only once.
+//! Where the file of each described build comes from. A pack contains all packages of its application, so it
+//! is written only if the service lacks it, and only once.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

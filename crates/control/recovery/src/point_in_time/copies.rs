@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use smr_archive::Archive;
 use smr_crypto::Digest;
 use smr_os::files::{FileError, private_dir};
-use smr_pack::{PROGRAMS_DIR, digest_in_name, is_confined};
+use smr_pack::{PROGRAMS_DIR, is_confined, named_engine};
 use smr_records::service::{Home, remove_tree};
 
 use super::Unrecovered;
@@ -43,7 +43,7 @@ impl<'a> Copies<'a> {
     /// The file of a build. All builds and their engines are in one directory.
     pub(super) fn file(&self, build: Digest) -> Result<PathBuf, Unrecovered> {
         let path = self.fetch(build)?;
-        if let Some(engine) = smr_os::engine::of(&path).and_then(|engine| digest_in_name(&engine)) {
+        if let Some(engine) = named_engine(&path) {
             self.fetch(engine)?;
         }
         if self.needs_confinement && !is_confined(&path) {
