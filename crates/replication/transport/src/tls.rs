@@ -16,7 +16,7 @@ use rustls::server::{Acceptor, AlwaysResolvesServerRawPublicKeys, NoServerSessio
 use rustls::sign::{CertifiedKey, SigningKey};
 use rustls::{
     CertificateError, CommonState, ConnectionCommon, DigitallySignedStruct, DistinguishedName, Error,
-    OtherError, PeerIncompatible, SignatureScheme,
+    NamedGroup, OtherError, PeerIncompatible, SignatureScheme,
 };
 use smr_crypto::PublicKey;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -380,7 +380,10 @@ impl ResolvesClientCert for Anonymous {
 /// The cryptography of all TLS. rustls deprecates it from 0.23.48 on, because it is not post-quantum.
 #[allow(deprecated, reason = "a user's project takes the newest rustls, and would show the warning")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    let mut provider = rustls::crypto::ring::default_provider();
+    // A client offers a key of the first group. That would be P-384, which is many times slower.
+    provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
+    Arc::new(provider)
 }
 
 /// 32 random bytes from the operating system; `None` if it fails.
@@ -421,6 +424,11 @@ mod tests {
             Ok(peer)
         };
         tokio::join!(near_end, far_end)
+    }
+
+    #[test]
+    fn a_client_offers_x25519_first() {
+        assert_eq!(provider().kx_groups[0].name(), NamedGroup::X25519);
     }
 
     fn server(alpns: &[&str]) -> Arc<ServerConfig> {
