@@ -1,6 +1,9 @@
 //! The parts of the help that no doc comment gives: examples, the heading of dangerous flags, and tips for
 //! the verbs of other tools. They also cover the commands that `smr_admin` declares.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use clap::Command;
 
 /// For each visible command: its words in brackets, lines for a shell, and an empty line.
@@ -58,10 +61,11 @@ pub(super) fn completed(verb: Command) -> Command {
 
 /// The lines for a shell that show the command with these `words`, such as `zone key`.
 pub(crate) fn examples(words: &str) -> Option<&'static str> {
-    let of_command = |section: &'static str| {
-        Some(section.strip_prefix('[')?.strip_prefix(words)?.strip_prefix("]\n")?.trim_end())
-    };
-    EXAMPLES.split("\n\n").find_map(of_command)
+    static BY_WORDS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+        let section = |text: &'static str| text.trim_end().strip_prefix('[')?.split_once("]\n");
+        EXAMPLES.split("\n\n").filter_map(section).collect()
+    });
+    BY_WORDS.get(words).copied()
 }
 
 /// The advice for a `verb` that this program lacks.
