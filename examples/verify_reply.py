@@ -2,7 +2,7 @@
 """Verifies replies of an SMRCloud service with a standard BLS12-381 library, and so shows authors of clients in other
 languages what a reply proof is.
 
-    python3 -m pip install py_ecc
+    python3 -m pip install py_arkworks_bls12381
     python3 examples/verify_reply.py < reply.json
 
 Reads one JSON document, or a list of them, and prints a line for each: `verified`, or `refused: ` and why. Exit code
@@ -41,23 +41,38 @@ import io
 import json
 import sys
 
+try:
+    from py_arkworks_bls12381 import GT, G1Point, G2Point
+except ImportError:
+    print("verify_reply.py needs a BLS library: python3 -m pip install py_arkworks_bls12381", file=sys.stderr)
+    sys.exit(2)
+
 
 class Refused(Exception):
     """Why a reply is not to be believed."""
 
 
-# Keys are points of G1, signatures points of G2, and the suite is the one of Ethereum:
-# BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_. A library must refuse points outside of their prime-order subgroup, as
-# py_ecc does.
-try:
-    from py_ecc.bls import G2ProofOfPossession
-except ImportError:
-    print("verify_reply.py needs a BLS library: python3 -m pip install py_ecc", file=sys.stderr)
-    sys.exit(2)
+# Keys are points of G1, signatures points of G2, and the suite is the one of Ethereum.
+SUITE = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_"
 
-# The point at infinity. Under this "key" the signature at infinity fits every message. py_ecc refuses it; see whether
-# your library does.
-NO_KEY = bytes([0xC0]) + bytes(47)
+
+def point_of(group, encoding):
+    """The point, or None. A library must refuse points outside of their prime-order subgroup, as this one does."""
+    try:
+        return group.from_compressed_bytes(encoding)
+    except ValueError:
+        return None
+
+
+def check_signature(key, statement, signature):
+    """Raises `Refused` unless e(key, H(statement)) = e(generator, signature)."""
+    key, signature = point_of(G1Point, key), point_of(G2Point, signature)
+    # Under this "key" the signature at infinity fits every message. The library reads several encodings as this point.
+    if key == G1Point.identity():
+        raise Refused("service_key is the point at infinity")
+    hashed = G2Point.hash_to_curve(statement, SUITE)
+    if key is None or signature is None or not GT.pairing_check([key, -G1Point()], [hashed, signature]):
+        raise Refused("the signature is not the service's over this reply")
 
 
 def sha256(*parts):
@@ -132,10 +147,7 @@ def verify(document):
     reply = read(document)
     root = root_of(leaf_of(reply), reply["index"], reply["count"], reply["siblings"])
     statement = statement_of(reply["service"], reply["slot"], root, reply["count"])
-    if reply["service_key"] == NO_KEY:
-        raise Refused("service_key is the point at infinity")
-    if not G2ProofOfPossession.Verify(reply["service_key"], statement, reply["signature"]):
-        raise Refused("the signature is not the service's over this reply")
+    check_signature(reply["service_key"], statement, reply["signature"])
     return reply
 
 

@@ -6,7 +6,7 @@
 //!                                                             \---> Python: reads JSON, prints a line each
 //! ```
 //!
-//! The tests in Python need `python3` with `py_ecc`.
+//! The tests in Python need `python3` with `py_arkworks_bls12381`.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -79,7 +79,7 @@ fn a_reply_with_any_byte_altered_is_not_believed() {
 }
 
 #[test]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 fn another_language_verifies_every_reply() {
     let documents: Vec<Document> = SERVICE.documents();
     let Answers { lines, success } = verify(&documents);
@@ -88,7 +88,7 @@ fn another_language_verifies_every_reply() {
 }
 
 #[test]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 fn another_language_refuses_every_alteration() {
     let mut alterations = Vec::new();
     // The first reply has a sibling on each level. The last one lacks some.
@@ -105,7 +105,7 @@ fn another_language_refuses_every_alteration() {
 }
 
 #[test]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 fn another_language_answers_each_reply_for_itself() {
     let good = SERVICE.documents().remove(3);
     let bad = good.altered(|d| d.slot = d.slot.next());
@@ -119,7 +119,7 @@ fn another_language_answers_each_reply_for_itself() {
 }
 
 #[test]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 fn another_language_explains_why_it_refuses_a_document() {
     let good = serde_json::to_value(&SERVICE.documents()[0]).unwrap();
     let with = |field: &str, value: Value| {
@@ -127,8 +127,11 @@ fn another_language_explains_why_it_refuses_a_document() {
         document[field] = value;
         document
     };
-    let mut infinite = with("service_key", json!(format!("c0{}", "00".repeat(47))));
-    infinite["signature"] = json!(format!("c0{}", "00".repeat(95)));
+    let infinite = |first: &str, last: &str| {
+        let mut document = with("service_key", json!(format!("{first}{}{last}", "00".repeat(46))));
+        document["signature"] = json!(format!("c0{}", "00".repeat(95)));
+        document
+    };
     let cases = [
         (json!(7), "a reply is a JSON object"),
         (json!({}), "service is not 32 bytes in hexadecimal digits"),
@@ -144,7 +147,9 @@ fn another_language_explains_why_it_refuses_a_document() {
         (with("siblings", json!("00")), "siblings is not a list"),
         (with("siblings", json!([[]])), "a sibling is not 32 bytes in hexadecimal digits"),
         (with("signature", Value::Null), "signature is not 96 bytes in hexadecimal digits"),
-        (infinite, "service_key is the point at infinity"),
+        (infinite("c0", "00"), "service_key is the point at infinity"),
+        (infinite("c0", "01"), "service_key is the point at infinity"),
+        (infinite("e0", "00"), "service_key is the point at infinity"),
     ];
     let (documents, whys): (Vec<Value>, Vec<String>) =
         cases.into_iter().map(|(document, why)| (document, format!("refused: {why}"))).unzip();
