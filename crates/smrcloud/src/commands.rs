@@ -48,7 +48,6 @@ mod login;
 mod logs;
 mod manifests;
 mod measure;
-mod older_supervisor;
 mod operate;
 mod operations;
 mod places;

@@ -6,12 +6,15 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use smr_admin::operations::supervise::renewal::started_with;
 use smr_plan::{Application, BackupSchedule, BackupTarget, Blueprint, PlaceKind};
+use smr_records::options::DeployOptions;
 use smr_records::record::Record;
 use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
 
 use crate::output::Trouble;
 use crate::services::{self, TPM};
@@ -130,6 +133,16 @@ fn chosen(blueprint: &Blueprint, known: &Variables, given: impl Fn(&str) -> Opti
 /// All variables that may be stored. A record sets no others.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     COMMON.into_iter().chain([PATH, KUBECONFIG, SSL_CERT_FILE]).chain(OF_BUCKET).chain(smr_docker::VARIABLES)
+}
+
+/// The variables of the running supervisor. Earlier releases keep them nowhere else.
+pub(crate) fn of_supervisor(service: &ServiceDir) -> Variables {
+    let (mut variables, tpm) = started_with(service).unwrap_or_default();
+    variables.retain(|name, _| names().any(|known| known == name));
+    // A supervisor in the background always has the flag.
+    let usual = DeployOptions::new(PathBuf::new(), PathBuf::new()).machine.tpm.to_string();
+    variables.extend(tpm.filter(|device| *device != usual).map(|device| (TPM.to_owned(), device)));
+    variables
 }
 
 fn of_shell(name: &str) -> Option<String> {

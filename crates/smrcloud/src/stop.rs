@@ -61,8 +61,9 @@ impl Stop {
         self.0.borrow().is_some()
     }
 
-    /// The first signal, once this command is asked to end.
-    pub(crate) fn signal(&self) -> Signal {
+    /// Waits for the first signal.
+    pub(crate) async fn signal(&self) -> Signal {
+        self.asked().await;
         if *self.0.borrow() == Some(SignalKind::terminate()) { Signal::Shutdown } else { Signal::Interrupt }
     }
 }

@@ -362,6 +362,39 @@ fn only_the_edges_step_a_replica() {
 }
 
 #[test]
+fn these_commands_change_a_service_only_through_admin() {
+    /// Functions and modules that change no service.
+    const READERS: [&str; 8] = [
+        "check_name",
+        "checked_note",
+        "health",
+        "in_local_zone",
+        "newest_base",
+        "recover",
+        "releases",
+        "rescued_without",
+    ];
+    let commands = ["up", "restore", "restore/archived", "rescue", "rescue/running", "supervise", "console"];
+    let commands = commands.map(|name| folder("smrcloud").join(format!("src/commands/{name}.rs")));
+    let mut checked = 0;
+    for file in commands.iter().chain([&folder("offer").join("src/api/local.rs")]) {
+        let code = read(file);
+        let imports = code.split(';').map(str::trim_start);
+        for import in
+            imports.filter(|it| it.starts_with("use smr_orchestrator") || it.starts_with("use smr_recovery"))
+        {
+            for name in import.split(',').filter_map(|path| path.rsplit([':', '{']).next()) {
+                let name = name.trim_matches([' ', '\n', '}']);
+                let acts = name == "Supervision" || name.starts_with(char::is_lowercase);
+                assert!(!acts || READERS.contains(&name), "{} imports {name}", file.display());
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 20, "only {checked} names were found: the check looks in the wrong place");
+}
+
+#[test]
 fn plan_does_no_io() {
     let manifest = read(&folder("plan").join("Cargo.toml"));
     assert!(!manifest.contains("tokio"), "plan imports a runtime");

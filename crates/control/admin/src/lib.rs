@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   command line ---------------------------+
-//!   command line with --at --HTTP--> offer -+--> Operation::perform(Service) --> cloud
+//!   command line with --at --HTTP--> offer -+--> Operation::perform(Service) --> orchestrator
 //!   browser --HTTP--> offer ----------------+              |
 //!   operator -------------------------------+              +--> Follower: progress, cancellation
 //! ```

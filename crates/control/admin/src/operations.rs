@@ -18,6 +18,7 @@ pub mod start;
 pub mod status;
 pub mod supervise;
 mod timers;
+pub mod up;
 pub mod upgrade;
 pub mod users;
 mod wish;

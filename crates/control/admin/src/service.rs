@@ -45,6 +45,11 @@ pub trait Follower {
         self.say(&progress.words());
     }
 
+    /// A fact beside the progress, which programs find in the report.
+    fn remark(&self, text: &str) {
+        self.say(text);
+    }
+
     /// Progress that changes too often for lines.
     fn count(&self, _done: u64, _of: Option<u64>, _what: &'static str) {}
 
@@ -102,6 +107,10 @@ impl Service<'_> {
             Some(Customer { shown, .. }) => Answer::new(&with_texts(json!(report), shown), shown(text)),
             None => Answer::new(report, text.to_owned()),
         }
+    }
+
+    pub(crate) fn warn(&self, text: impl Into<String>) {
+        self.follower.progress(Progress::Warning { text: text.into() });
     }
 
     pub(crate) async fn note(&self, memo: &impl Serialize) {

@@ -1,6 +1,5 @@
 //! The integration tests of the control plane. The program also runs as the replicas of the services that it
 //! tests, so it has its own `main`.
-#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "they use real files and processes")]
 #![expect(clippy::unwrap_used, reason = "these are tests, though they have no attribute that says so")]
 
 mod builds;

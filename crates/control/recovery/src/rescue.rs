@@ -149,21 +149,6 @@ pub struct Rescued {
     pub left: Vec<Left>,
 }
 
-/// Puts the previous files back if a rescue was killed before its new service had a record.
-///
-/// # Errors
-/// Another command works on the service, or an IO error.
-pub fn undo_unrecorded(service: &ServiceDir) -> Result<(), RescueError> {
-    if service.revocable_rescue().is_none() {
-        return Ok(());
-    }
-    let _lock = service.lock()?;
-    if service.record()?.is_none() {
-        service.put_back()?;
-    }
-    Ok(())
-}
-
 /// Reads what is left of a stopped service, and changes nothing in it. If a rescue with these choices was
 /// interrupted, the result continues that one. An attempt that has no command of a client is undone first.
 ///

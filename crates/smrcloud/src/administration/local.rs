@@ -104,7 +104,7 @@ impl Terminal {
     }
 
     /// Prints each warning once.
-    pub(crate) fn warn(&self, text: String) {
+    fn warn(&self, text: String) {
         if !self.warned.borrow().contains(&text) {
             self.output.warning(&text);
             self.warned.borrow_mut().push(text);
@@ -122,6 +122,10 @@ impl Follower for Terminal {
             Progress::Warning { text } => self.warn(text),
             progress => self.say(&progress.words()),
         }
+    }
+
+    fn remark(&self, text: &str) {
+        self.output.note(text);
     }
 
     fn count(&self, done: u64, of: Option<u64>, what: &'static str) {

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_admin::operations::apply::Rehearse;
+use smr_admin::operations::up::scheduler_warning;
 use smr_admin::operations::withdraw::Withdraw;
 use smr_admin::{Mode, Operation};
 use smr_orchestrator::apply::{change_plan, dry_run, occupied_place, try_creation_lock};
@@ -94,7 +95,7 @@ impl Apply {
                 Err(error) => changes.fails = Some(format!("it keeps its program: {error}")),
             }
             let warning = match known {
-                Some(_) => services::runtime()?.block_on(atomicity::running_warning(&asked.name)),
+                Some(_) => Local::on(&service, &options, output, scheduler_warning)?,
                 None if asked.relies_on_atomicity() => atomicity::described(&asked, &self.description)?
                     .map_or_else(Some, |(program, _)| {
                         asked.for_release(None, program).scheduler_warning(program)

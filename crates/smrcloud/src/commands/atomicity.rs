@@ -37,15 +37,6 @@ pub(super) fn described(
     }
 }
 
-/// A warning if the scheduler of a service does not suit the program that its replicas run.
-pub(super) async fn running_warning(name: &ServiceName) -> Option<String> {
-    let (_, record) = services::service(name.as_str()).ok()?;
-    if !record.blueprint.relies_on_atomicity() {
-        return None;
-    }
-    record.blueprint.scheduler_warning(running(name).await?)
-}
-
 /// Whether the program of a service is atomic. `None` if too few replicas answer.
 pub(super) async fn running(name: &ServiceName) -> Option<Atomicity> {
     let (dir, record) = services::service(name.as_str()).ok()?;

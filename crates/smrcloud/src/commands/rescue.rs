@@ -14,13 +14,13 @@ use smr_orchestrator::salvage::execution::Log;
 use smr_plan::Durability;
 use smr_records::options::DeployOptions;
 use smr_records::statement::Statement;
-use smr_recovery::rescue::{Report, undo_unrecorded};
+use smr_recovery::rescue::Report;
 use smr_text::layout::fitted;
 use smr_text::untrusted::one_line;
 use smr_wire::{Descriptor, ReplicaId};
 use tokio::sync::oneshot;
 
-use super::{down, plan, transfer_words};
+use super::{plan, transfer_words};
 use crate::administration::{Terminal, show};
 use crate::input;
 use crate::output::{Output, Trouble, ask};
@@ -86,7 +86,7 @@ impl Rescue {
             return self.adopt_state(ReplicaId(replica), output);
         }
         if let Ok(name) = services::name(&self.service) {
-            undo_unrecorded(&services::home()?.service(&name)).map_err(Error::from)?;
+            rescue::undo_unrecorded(&services::home()?.service(&name))?;
         }
         let (service, record) = services::service(&self.service)?;
         let (home, provider, runtime) =
@@ -114,7 +114,9 @@ impl Rescue {
         };
         if self.stalled {
             choices.log = Log::Accepted;
-            self.stop_stalled(&service, &record.blueprint, output)?;
+            self.consent_to_stop(&record.blueprint, output)?;
+            output.progress(&format!("stopping {}, and executing its log", service.name()))?;
+            runtime.block_on(rescue::stop_stalled(&on, &choices))?;
         }
         let stop = runtime.block_on(async { Stop::listen_also_for_hangup() });
         let since = if self.stalled { " since the service was stopped" } else { "" };

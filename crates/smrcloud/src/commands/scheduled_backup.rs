@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use rustix::fs::{Access, access};
+use smr_admin::operations::up::check_folder;
 use smr_plan::{BackupTarget, Blueprint};
 use smr_recovery::scheduled;
 
@@ -31,7 +32,7 @@ impl ScheduledBackup {
 pub(super) fn obstacle(blueprint: &Blueprint) -> Option<String> {
     let schedule = blueprint.backup_schedule()?;
     let target = match &schedule.to {
-        BackupTarget::Folder(folder) => check_folder(folder),
+        BackupTarget::Folder(folder) => check_folder(services::home().ok().as_ref(), folder),
         BackupTarget::Command { words, dir } => check_program(&words[0], dir),
     };
     let keys = || schedule.passphrase_file.as_deref().and_then(|file| passphrase(file).err());
@@ -44,22 +45,6 @@ fn passphrase(file: &Path) -> Result<String, String> {
         return Err(format!("{} is no regular file", file.display()));
     }
     Passphrase::New.read(Some(file)).map_err(|trouble| format!("passphrase_file: {}", trouble.what()))
-}
-
-/// The first backup creates a folder that is missing.
-pub(super) fn check_folder(folder: &Path) -> Result<(), String> {
-    let existing = folder.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(folder);
-    let unwritable = |error| format!("cannot write into {}: {error}", existing.display());
-    tempfile::tempfile_in(existing).map_err(unwritable)?;
-    let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let services = services::home().map(|home| home.path().join("services"));
-    if services.is_ok_and(|all| folder.starts_with(&all) || resolved(existing).starts_with(resolved(&all))) {
-        return Err(format!(
-            "{} is among the files of services, which `down --erase` deletes",
-            folder.display()
-        ));
-    }
-    Ok(())
 }
 
 fn check_program(program: &str, dir: &Path) -> Result<(), String> {

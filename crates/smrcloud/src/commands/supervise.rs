@@ -5,14 +5,14 @@ use std::process::ExitCode;
 
 use clap::Args;
 use futures_util::future::LocalBoxFuture;
-use smr_admin::operations::down::{self, Down};
+use smr_admin::operations::down;
 use smr_admin::operations::start::Start;
-use smr_admin::operations::supervise::{LOG_FILE, depart, first_in_line};
-use smr_admin::{Follower, Operation, Service};
+use smr_admin::operations::supervise::{Ending, LOG_FILE, first_in_line, keep, watch};
+use smr_admin::{Follower, Service, Unfollowed};
 use smr_machines::{Lifetime, Places};
 use smr_node::log;
 use smr_node::trusted::tpm::Device;
-use smr_orchestrator::{Deployed, Event, Supervision};
+use smr_orchestrator::{Deployed, Event};
 use smr_records::options::{DeployOptions, Machine, ProgramSource};
 use smr_records::service::{Home, ServiceDir};
 use tracing::info;
@@ -56,7 +56,9 @@ impl Supervise {
                 return keeper.run().await;
             }
             // After a signal the replicas continue. The next supervisor finds them.
-            Stop::listen().unless_asked(keeper.supervise()).await;
+            Stop::listen()
+                .unless_asked(watch(&keeper.on(&Unfollowed), &mut |event| keeper.event(&event)))
+                .await;
             Ok(())
         })?;
         Ok(ExitCode::SUCCESS)
@@ -76,12 +78,11 @@ impl Keeper {
     /// Starts the service if it does not run, and supervises it until another command stops it, or until
     /// this process is asked to end.
     async fn run(&self) -> Result<(), Trouble> {
-        let Keeper { home, service: dir, options, provider, .. } = self;
-        let follower = &Logged { keeper: self, stop: None };
-        let waiting = Service { home, dir, provider, options, customer: None, follower };
-        let Some(record) = first_in_line(&waiting).await? else { return Ok(()) };
+        let waiting = Logged { keeper: self, stop: None };
+        let Some(record) = first_in_line(&self.on(&waiting)).await? else { return Ok(()) };
         let stop = Stop::listen();
-        let service = &Service { follower: &Logged { keeper: self, stop: Some(&stop) }, ..waiting };
+        let follower = Logged { keeper: self, stop: Some(&stop) };
+        let service = &self.on(&follower);
         match Start(&record.blueprint).unless_running(service).await {
             Ok(deployed) => {
                 deployed.iter().flat_map(Deployed::shortfalls).for_each(|shortfall| self.say(&shortfall));
@@ -89,24 +90,17 @@ impl Keeper {
             Err(_) if stop.is_asked() => return Ok(()),
             Err(error) => return Err(error.into()),
         }
-        tokio::select! {
-            biased;
-            () = stop.asked() => {}
-            () = self.supervise() => return Ok(()),
+        match keep(service, Vec::new(), stop.signal(), &mut |event| self.event(&event)).await? {
+            Ending::ByAnother => {}
+            Ending::Departed(departure) => self.say(&deployment_words::of_departure(&departure)),
+            Ending::Stopped(removed) => self.say(&down::words(&removed)),
         }
-        if let Some(departure) = depart(service, stop.signal()).await? {
-            self.say(&deployment_words::of_departure(&departure));
-            return Ok(());
-        }
-        let removed = Down::STOP.perform(service).await;
-        self.say(&down::words(&removed.map_err(Trouble::new)?));
         Ok(())
     }
 
-    async fn supervise(&self) {
-        let reported = Vec::new();
-        let mut supervision = Supervision::new(self.service.clone(), &self.options, &self.provider, reported);
-        supervision.run(&mut |event| self.event(&event)).await;
+    fn on<'a>(&'a self, follower: &'a dyn Follower) -> Service<'a> {
+        let Keeper { home, service: dir, options, provider, .. } = self;
+        Service { home, dir, provider, options, customer: None, follower }
     }
 
     fn event(&self, event: &Event) {

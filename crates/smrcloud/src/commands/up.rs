@@ -6,23 +6,23 @@ use std::process::ExitCode;
 use clap::Args;
 use serde::Serialize;
 use smr_admin::operations::apply::{self, Apply, Rehearse};
-use smr_admin::operations::down::{Down, unreached};
-use smr_admin::operations::supervise;
-use smr_admin::{Answer, Mode, Operation, Service, Unfollowed};
+use smr_admin::operations::down::unreached;
+use smr_admin::operations::supervise::renewal::is_earlier;
+use smr_admin::operations::supervise::{Ending, keep};
+use smr_admin::operations::up::check_archive;
+use smr_admin::{Answer, Mode, Operation, Service, operations};
 use smr_machines::Lifetime;
 use smr_machines::kubernetes::reporting_waits;
 use smr_node::log::LogFormat;
 use smr_node::monitoring::MonitoringAddress;
 use smr_node::trusted::tpm::Device;
-use smr_orchestrator::losses::at_restart;
 use smr_orchestrator::problem::rescued_without;
 use smr_orchestrator::releases::{DryRun, checked_note};
-use smr_orchestrator::{Departure, Deployed, Removed, Supervision, health};
+use smr_orchestrator::{Departure, Deployed, Removed, health};
 use smr_plan::{Application, Blueprint, Durability, TrustedHardware};
 use smr_records::options::{Consent, DeployOptions, Losses, ProgramSource};
 use smr_records::record::Record;
 use smr_records::record_store::RecordStore;
-use smr_records::service::ServiceDir;
 use smr_recovery::point_in_time::Reached;
 use smr_text::layout::fitted;
 
@@ -30,7 +30,7 @@ use super::cost::CostFlags;
 use super::plan::Planned;
 use super::rehearsal::ConsentFlags;
 use super::self_test::SelfTest;
-use super::{atomicity, deployment_words, down, older_supervisor, plan};
+use super::{deployment_words, down, plan};
 use crate::administration::{Local, Terminal, show};
 use crate::arguments::own_name;
 use crate::environment;
@@ -172,7 +172,7 @@ pub(super) fn measured(
 pub(super) fn enter(blueprint: &Blueprint, description: Option<&Path>) -> Result<(), Trouble> {
     let service = services::home()?.service(&blueprint.name);
     let stored = service.record().ok().flatten().map(|record| record.environment).unwrap_or_default();
-    let known = if stored.is_empty() { older_supervisor::variables(&service) } else { stored };
+    let known = if stored.is_empty() { environment::of_supervisor(&service) } else { stored };
     environment::enter_changing(blueprint, &known, description)
 }
 
@@ -190,34 +190,6 @@ pub(super) fn with_variables(
         variables.insert(services::TPM.to_owned(), options.machine.tpm.to_string());
     }
     Ok(DeployOptions { environment: Some(variables), ..options.clone() })
-}
-
-/// Reports the variables that differ from those `before`, and has the supervisor follow them.
-fn follow_variables(
-    before: &Record,
-    service: &ServiceDir,
-    options: &DeployOptions,
-    output: Output,
-) -> Result<(), Trouble> {
-    let all = options.environment.iter().flatten();
-    let changed =
-        all.filter(|(name, value)| before.environment.get(*name).map_or("", String::as_str) != *value);
-    let changed: Vec<&str> = changed.map(|(name, _)| name.as_str()).collect();
-    if changed.is_empty() {
-        return Ok(());
-    }
-    output
-        .progress(&fitted(&format!("stored {}; a replica follows at its next start", changed.join(", "))))?;
-    if !older_supervisor::restart(
-        &services::home()?,
-        service,
-        &options.machine.tpm,
-        "earlier variables",
-        output,
-    )? {
-        output.warning("the supervisor keeps its earlier variables until you restart it");
-    }
-    Ok(())
 }
 
 pub(super) async fn run(
@@ -240,46 +212,31 @@ pub(super) async fn run_restored(
     output: Output,
 ) -> Result<ExitCode, Trouble> {
     let (home, provider) = (services::home()?, super::transfer_words::places(output)?);
-    let before = home.service(&blueprint.name).record().ok().flatten();
-    // A store that is out of reach must not prevent a restore.
-    if planned.is_some() {
-        super::archiver::check_new(&home.service(&blueprint.name), blueprint, before.as_ref())?;
-    }
-    let options = &with_variables(options, blueprint, before.as_ref())?;
-    at_restart(&home, blueprint).iter().for_each(|warning| output.note(warning));
-    older_supervisor::replace(&home, &home.service(&blueprint.name), &options.machine.tpm, output)?;
     let (dir, terminal) = (home.service(&blueprint.name), Terminal::new(output));
-    let service = Service {
+    let options = &with_variables(options, blueprint, dir.record().ok().flatten().as_ref())?;
+    let service = &Service {
         home: &home,
         dir: &dir,
         provider: &provider,
         options,
         customer: None,
-        follower: &Unfollowed,
+        follower: &terminal,
     };
-    let (stop, apply) = (terminal.stop().clone(), Apply { blueprint, allows_less });
+    // A store that is out of reach must not prevent a restore.
+    if planned.is_some() {
+        check_archive(service, blueprint)?;
+    }
+    super::service::renew_unit(&blueprint.name, |program| !program.exists() || is_earlier(program), output);
     // The result reports a lost output.
     let on_wait = move |line: &str| drop(output.progress(&fitted(line)));
-    let deployed =
-        reporting_waits(on_wait, apply.perform(&Service { follower: &terminal, ..service })).await?;
-    deployed.warnings().into_iter().for_each(|warning| terminal.warn(warning));
-    let mut log = terminal.log.into_inner();
-    super::archiver::follow(&dir, before.as_ref(), output);
-    if let Some(before) = &before {
-        follow_variables(before, &dir, options, output)?;
-    }
-    supervise::ensure(&service)?;
-    if supervise::is_missing_for_backups(&service, blueprint)? {
-        let name = &blueprint.name;
-        output.warning(&format!("backups need a supervisor; `smrcloud up {name} --detach` starts one"));
-    }
-    // Only now is it certain which program runs: a release can fail.
-    atomicity::running_warning(&blueprint.name).await.iter().for_each(|warning| output.warning(warning));
+    let (stop, log) = (terminal.stop(), &terminal.log);
+    let up = operations::up::Up(Apply { blueprint, allows_less });
+    let deployed = reporting_waits(on_wait, up.perform(service)).await?;
     let (predicted, overload) =
         planned.filter(|_| deployed.unchanged.is_none()).map(Planned::after_deployment).unwrap_or_default();
-    predicted.iter().for_each(|text| log.progress(&fitted(text)));
+    predicted.iter().for_each(|text| log.borrow_mut().progress(&fitted(text)));
     overload.iter().for_each(|warning| output.warning(warning));
-    let self_test = SelfTest::run(&dir, &deployed.descriptor, &stop).await;
+    let self_test = SelfTest::run(&dir, &deployed.descriptor, stop).await;
     let ready = Ready { deployed: &deployed, verified: self_test.is_verified(), restored };
     // A service that ran before, with this program, does not end with this command.
     if options.lifetime == Lifetime::Detached || (deployed.started == 0 && !deployed.is_swapped) {
@@ -288,13 +245,13 @@ pub(super) async fn run_restored(
         let written = match options.lifetime {
             Lifetime::Detached => output.result(&ready, |_| steps()),
             Lifetime::WithParent => {
-                log.event(&Change::Ready(&ready), |_| steps());
+                log.borrow_mut().event(&Change::Ready(&ready), |_| steps());
                 Ok(())
             }
         };
         // Exit code 5 would say that all is done.
         let lost = |lost: Unwritten| outcome(&deployed).err().unwrap_or_else(|| lost.but(runs()));
-        written.and(log.finish()).map_err(lost)?;
+        written.and(terminal.log.into_inner().finish()).map_err(lost)?;
         // A detached `up` ends here, so this is the last chance to show advice.
         let (dir, record) = services::service(blueprint.name.as_str())?;
         let asked = health(&dir, &record, &provider, services::ASK_TIMEOUT).await;
@@ -306,33 +263,26 @@ pub(super) async fn run_restored(
         written.map_err(lost)?;
         return outcome(&deployed);
     }
-    log.event(&Change::Ready(&ready), |_| next_steps(&deployed, self_test, blueprint, false));
+    log.borrow_mut().event(&Change::Ready(&ready), |_| next_steps(&deployed, self_test, blueprint, false));
     deployed.shortfalls().iter().for_each(|shortfall| output.warning(shortfall));
     // The progress messages already contained the loss of a rescue.
     let reported = rescued_without(&deployed.left_out).into_iter().collect();
-    let mut supervision = Supervision::new(dir.clone(), options, &provider, reported);
-    let mut on_event = |event| log.event(&event, deployment_words::of_event);
-    tokio::select! {
-        biased;
-        // Ctrl-C may have come while the program was changed.
-        () = stop.asked() => {}
-        () = supervision.run(&mut on_event) => {
-            return finish(log, &deployed);
+    let mut on_event = |event| log.borrow_mut().event(&event, deployment_words::of_event);
+    let ending = keep(service, reported, stop.signal(), &mut on_event).await?;
+    let mut log = terminal.log.into_inner();
+    match ending {
+        Ending::ByAnother => finish(log, &deployed),
+        Ending::Departed(departure) => {
+            log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
+            log.finish()
+                .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
+            outcome(&deployed)
+        }
+        Ending::Stopped(removed) => {
+            log.event(&Change::Ended(&removed), |_| down::words(&removed));
+            unreached(&removed).map_or_else(|| finish(log, &deployed), |why| Err(Trouble::new(why)))
         }
     }
-    if supervision.is_replaced() {
-        return finish(log, &deployed);
-    }
-    if let Some(departure) = supervise::depart(&service, stop.signal()).await? {
-        log.event(&Change::Departed(&departure), |_| deployment_words::of_departure(&departure));
-        log.finish()
-            .map_err(|lost| lost.but(format!("{} continues without a supervisor", blueprint.name)))?;
-        return outcome(&deployed);
-    }
-    log.progress(&format!("\nending {}", blueprint.name));
-    let removed = Down::STOP.perform(&service).await?;
-    log.event(&Change::Ended(&removed), |_| down::words(&removed));
-    unreached(&removed).map_or_else(|| finish(log, &deployed), |why| Err(Trouble::new(why)))
 }
 
 fn finish(log: Log, deployed: &Deployed) -> Result<ExitCode, Trouble> {

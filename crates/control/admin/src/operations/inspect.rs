@@ -125,7 +125,7 @@ impl Operation for Inspect {
     type Report = Inspection;
 
     async fn perform(&self, service: &Service<'_>) -> Result<Inspection, Error> {
-        let (query, record) = (self.query()?, service.record()?);
+        let query = self.query()?;
         let within = |amount, most, what| match service.customer.is_some() && amount > most {
             true => Err(Error::failed(format!(
                 "an offer lists at most {most} {what}; lower --limit, or take a backup and inspect its file"
@@ -133,10 +133,7 @@ impl Operation for Inspect {
             false => Ok(()),
         };
         within(query.limit, OFFERED_ITEMS_MAX, "items")?;
-        service.follower.count(0, None, "the service takes a checkpoint");
-        let on_pages = |done, of| service.follower.count(done, Some(of), "pages");
-        let found =
-            inspect(service.dir, &record, service.provider, &query, on_pages).await.map_err(Error::failed)?;
+        let found = find(service, &query).await?;
         within(listed_bytes(&found), OFFERED_BYTES_MAX, "bytes")?;
         Ok(Inspection { name: ServiceName::new(&service.name()).unwrap_or(found.name), ..found })
     }
@@ -144,6 +141,16 @@ impl Operation for Inspect {
     fn answer(&self, _: &Service<'_>, inspection: &Inspection) -> Answer {
         self.shown(inspection)
     }
+}
+
+/// The part of a certified state that `query` selects, whatever its size.
+///
+/// # Errors
+/// The replicas deliver no state, or it lacks that part.
+pub async fn find(service: &Service<'_>, query: &Query) -> Result<Inspection, Error> {
+    service.follower.count(0, None, "the service takes a checkpoint");
+    let on_pages = |done, of| service.follower.count(done, Some(of), "pages");
+    inspect(service.dir, &service.record()?, service.provider, query, on_pages).await.map_err(Error::failed)
 }
 
 fn listed_bytes(Inspection { entries, timers, waiting, .. }: &Inspection) -> usize {

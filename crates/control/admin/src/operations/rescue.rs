@@ -4,16 +4,22 @@
 use serde::Serialize;
 use smr_offer_state::{Answer, Rescue};
 use smr_orchestrator::salvage::execution::Log;
+use smr_orchestrator::stop_for_rescue;
 use smr_os::files::{Secrecy, write_atomically};
 use smr_plan::Blueprint;
 use smr_records::record::recovery::Key;
+use smr_records::record_store::RecordStore;
+use smr_records::service::ServiceDir;
+use smr_recovery::rescue::adoption::{Adopted, adopt};
 use smr_recovery::rescue::words::of_report;
 use smr_recovery::rescue::{self, Choices, Examined, Report, RescueError, Rescued};
 use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 
 use super::apply;
+use super::down::STOP_TIMEOUT;
 use crate::error::Error;
+use crate::operation::Operation;
 use crate::service::Service;
 
 #[derive(Serialize)]
@@ -36,6 +42,53 @@ pub fn choices(rescue: &Rescue, to: Option<Blueprint>) -> Choices {
         key: if rescue.new_key { Key::New } else { Key::Kept },
         to,
     }
+}
+
+/// Gives all replicas of a running service the state of this one.
+pub struct Adopt(pub ReplicaId);
+
+impl Operation for Adopt {
+    type Report = Adopted;
+
+    async fn perform(&self, service: &Service<'_>) -> Result<Adopted, Error> {
+        adopt(service.dir, &service.record()?, service.provider, self.0).await.map_err(Error::failed)
+    }
+
+    fn answer(&self, service: &Service<'_>, adopted: &Adopted) -> Answer {
+        let (name, replica, slot) = (service.name(), self.0, adopted.slot);
+        let text = format!(
+            "{name} continues with the state of replica {replica}, certified after slot {slot}. Release a \
+             corrected program now."
+        );
+        service.answer(adopted, &fitted(&text))
+    }
+}
+
+/// Puts the previous files back if a rescue was killed before its new service had a record.
+///
+/// # Errors
+/// Another command works on the service, or an IO error.
+pub fn undo_unrecorded(service: &ServiceDir) -> Result<(), Error> {
+    if service.revocable_rescue().is_none() {
+        return Ok(());
+    }
+    let undo = || -> Result<(), RescueError> {
+        let _lock = service.lock()?;
+        if service.record()?.is_none() {
+            service.put_back()?;
+        }
+        Ok(())
+    };
+    Ok(undo()?)
+}
+
+/// Stops a service that its program has stalled, so that it can be examined. The examination names the
+/// replicas that are out of reach.
+///
+/// # Errors
+/// Its state cannot be written, or it does not stop.
+pub async fn stop_stalled(service: &Service<'_>, choices: &Choices) -> Result<(), Error> {
+    Ok(stop_for_rescue(service.dir, service.provider, STOP_TIMEOUT, &choices.without).await?)
 }
 
 /// Finds what is left, and changes nothing.

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use futures_util::future::{Either, select};
-use smr_orchestrator::Progress;
 use smr_plan::{Application, Backups, Blueprint, Clients, ServiceName};
 use smr_records::options::{DeployOptions, ProgramSource};
 use smr_records::placement::at_places_of;
@@ -41,7 +40,7 @@ impl Restore<'_> {
             return Err(Error::failed("it was interrupted, and nothing was restored"));
         };
         if restored.map_err(Error::failed)? == AdministratorKey::Replaced {
-            warn(service, REPLACED.to_owned());
+            service.warn(REPLACED);
         }
         Ok(DeployOptions { program: ProgramSource::Current, is_restored: true, ..options.clone() })
     }
@@ -63,7 +62,7 @@ impl Restore<'_> {
             "API keys and users that were revoked after the backup may be accepted again; check them with \
              `smrcloud users list`"
         };
-        warn(service, text.to_owned());
+        service.warn(text);
         Ok(users)
     }
 
@@ -71,14 +70,14 @@ impl Restore<'_> {
     fn state(&self, service: &Service<'_>) -> InitialState {
         let ((state, timers), name) = (self.backup.held_state(), service.name());
         for verb in self.backup.paused_verbs() {
-            warn(service, format!("{verb:?} is paused in the backup, but takes calls under a new key"));
+            service.warn(format!("{verb:?} is paused in the backup, but takes calls under a new key"));
         }
         let whose = match self.backup.purpose() {
             Purpose::Copy => "a copy",
             Purpose::TakeOver => "a paused verb",
         };
         if timers > 0 {
-            warn(service, format!("the timers of {whose} wait until `smrcloud resume {name}`"));
+            service.warn(format!("the timers of {whose} wait until `smrcloud resume {name}`"));
         }
         state
     }
@@ -156,8 +155,4 @@ pub fn program(
             Ok(DeployOptions { program: ProgramSource::Pack(program), ..options })
         }
     }
-}
-
-fn warn(service: &Service<'_>, text: String) {
-    service.follower.progress(Progress::Warning { text });
 }

@@ -3,13 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use smr_admin::{Customer, Unfollowed};
 use smr_crypto::IdentityKey;
 use smr_machines::Places;
 use smr_offer_state::commands::{Acting, Authenticate, AuthenticateLimited, LEASE_MS, Note, NoteOrder};
 use smr_offer_state::{Reason, Role, Service, Sha256, Token};
+use smr_records::options::DeployOptions;
 use smr_records::record::Record;
 use smr_records::service::{Home, ServiceDir};
 use tempfile::TempDir;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 
 use super::call::Call;
 use super::reply::internal;
@@ -17,6 +22,8 @@ use crate::documents::{Error, Health};
 use crate::files::internal_name;
 use crate::server::{Server, runs_here};
 use crate::web::Domain;
+
+static HEAVY_TURNS: Semaphore = Semaphore::const_new(2);
 
 pub(super) trait Backend: Send + Sync + Sized + 'static {
     fn authenticate(&self, secret: Sha256) -> impl Future<Output = Result<Token, Error>> + Send;
@@ -43,6 +50,9 @@ pub(super) struct Opened {
     pub(super) provider: Places,
     /// Removes from a text what the caller may not see.
     pub(super) shown: Box<dyn Fn(&str) -> String + Send + Sync>,
+    pub(super) options: DeployOptions,
+    /// Whether the caller is a customer, and does not own the machines.
+    pub(super) is_offered: bool,
     pub(super) _copy: Option<TempDir>,
 }
 
@@ -85,6 +95,26 @@ impl Backend for Server {
 }
 
 impl Opened {
+    /// Lets `work` perform an operation of `admin`. One that `is_heavy` transfers a whole state.
+    pub(super) async fn administer<T: Send + 'static>(
+        self,
+        is_heavy: bool,
+        work: impl AsyncFnOnce(&smr_admin::Service<'_>) -> Result<T, smr_admin::Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let turn = if is_heavy { Some(HEAVY_TURNS.acquire().await) } else { None };
+        // Operations read and hash files without yielding.
+        let performing = spawn_blocking(move || {
+            let (_turn, Opened { home, dir, provider, shown, options, is_offered, .. }) = (turn, &self);
+            // Only a change starts a program.
+            let customer = is_offered.then_some(Customer { is_trusted: false, shown });
+            let service =
+                smr_admin::Service { home, dir, provider, options, customer, follower: &Unfollowed };
+            let done = Handle::current().block_on(work(&service));
+            done.map_err(|error| Reason::Conflict.because(shown(&error.cause())))
+        });
+        Ok(performing.await.map_err(internal)??)
+    }
+
     /// As [`Backend::open`], but the audit log keeps the entry among the changes.
     pub(super) async fn for_order(call: &Call, purpose: &str) -> Result<Opened, Error> {
         let service = call.service().await?;
@@ -112,6 +142,7 @@ impl Opened {
             Some(_) => files.write(&dir).map(|()| Some(files.record)).map_err(internal)?,
             None => smr_records::record_store::RecordStore::record(&dir).map_err(internal)?,
         };
+        let options = server.options(dir.path());
         let shown = Box::new(move |text: &str| server.for_customer(&service, text));
         Ok(record.map(|record| Opened {
             dir,
@@ -119,6 +150,8 @@ impl Opened {
             provider: Places::new(home.clone()),
             home,
             shown,
+            options,
+            is_offered: true,
             _copy: copy,
         }))
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use smr_admin::{Operation, Request};
 use smr_crypto::IdentityKey;
 use smr_machines::Places;
 use smr_offer_state::Role::{Deploy, Own, View};
@@ -13,10 +14,11 @@ use smr_offer_state::commands::Summary;
 use smr_offer_state::{Meter, Name, Reason, Sha256, State, Status, Token};
 use smr_orchestrator::{health, releases};
 use smr_plan::ServiceName;
+use smr_records::options::DeployOptions;
 use smr_records::record::Record;
 use smr_records::record_store::RecordStore;
 use smr_records::service::Home;
-use smr_recovery::timers::{self, TimerReport, TimerRequest};
+use smr_recovery::timers::{TimerReport, TimerRequest};
 
 use super::backend::{Backend, Opened};
 use super::input::Query;
@@ -116,6 +118,8 @@ impl Local {
         let record = dir.record().map_err(|error| Reason::Conflict.because(error.to_string()))?;
         let record = record.ok_or_else(|| Reason::NotFound.because(format!("there is no service {name}")))?;
         Ok(Opened {
+            options: DeployOptions::new(smr_node::program::this(), dir.path()),
+            is_offered: false,
             home: self.home.clone(),
             dir,
             record,
@@ -219,8 +223,11 @@ async fn list_timers(call: Call, Json(request): Json<TimerRequest>) -> Result<Js
     if request.action.is_some() {
         return Err(Reason::Forbidden.because("this console changes nothing; use `smrcloud timers`").into());
     }
-    let list = async move |it: &Opened| timers::run(&it.dir, &it.record, &it.provider, &request, drop).await;
-    replicas::with_state(call.server.opened(&name_of(&call)?)?, list).await.map(Json)
+    let opened = call.server.opened(&name_of(&call)?)?;
+    opened
+        .administer(TimerRequest::IS_HEAVY, async move |service| request.perform(service).await)
+        .await
+        .map(Json)
 }
 
 fn name_of(call: &Call) -> Result<ServiceName, Error> {

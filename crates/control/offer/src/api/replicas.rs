@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use smr_admin::logs::Filter;
+use smr_admin::operations::inspect::find;
 use smr_offer_state::{Reason, Status};
 use smr_orchestrator::health;
 use smr_orchestrator::logs::Line;
 use smr_orchestrator::problem::Watch;
-use smr_recovery::inspect::{self, Direction, Listing, Selection, Shown, Subject, inspect};
+use smr_recovery::inspect::{self, Direction, Listing, Selection, Shown, Subject};
 use smr_wire::ReplicaId;
-use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 
 use super::backend::{Backend, Opened};
 use super::call::Call;
@@ -32,9 +30,6 @@ const SEARCHED_LINES: usize = 4000;
 
 const ENTRIES_MAX: usize = 100;
 const TEXT_CHARS_MAX: usize = 2000;
-
-/// Each one transfers a whole state.
-pub(super) static INSPECTIONS: Semaphore = Semaphore::const_new(2);
 
 pub(super) async fn look(
     Opened { dir, record, provider, shown, .. }: &Opened,
@@ -82,8 +77,7 @@ pub(super) async fn get_data<B: Backend>(
         direction: Direction::Forward,
         limit: ENTRIES_MAX,
     };
-    let read = async move |it: &Opened| inspect(&it.dir, &it.record, &it.provider, &query, |_, _| ()).await;
-    let found = with_state(opened, read).await?;
+    let found = opened.administer(true, async move |service| find(service, &query).await).await?;
     let container =
         |it: inspect::Container| Container { name: it.name, entries: it.entries, bytes: it.bytes };
     let (total, entries) = match (found.entries, found.timers) {
@@ -99,20 +93,6 @@ pub(super) async fn get_data<B: Backend>(
     };
     let containers = found.containers.into_iter().flatten().map(container).collect();
     Ok(Json(Data { slot: found.slot.0, containers, entries, total }))
-}
-
-/// Performs work that fetches the whole state, and hashes it without yielding.
-pub(super) async fn with_state<T: Send + 'static, E: ToString>(
-    opened: Opened,
-    work: impl AsyncFnOnce(&Opened) -> Result<T, E> + Send + 'static,
-) -> Result<T, Error> {
-    let turn = INSPECTIONS.acquire().await;
-    let done = spawn_blocking(move || {
-        let _turn = turn;
-        let found = Handle::current().block_on(work(&opened));
-        found.map_err(|error| Reason::Conflict.because((opened.shown)(&error.to_string())))
-    });
-    Ok(done.await.map_err(internal)??)
 }
 
 fn listed<T>(listing: Listing<T>, entry: impl Fn(T) -> Entry) -> (u64, Vec<Entry>) {

@@ -8,18 +8,14 @@ use hyper::header::ACCEPT;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 use smr_admin::operations::list;
-use smr_admin::{Answer, AnyRequest, Customer, List, Mode, Request, Service, Unfollowed};
-use smr_offer_state::{Reason, Refusal};
-use smr_records::options::DeployOptions;
-use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
+use smr_admin::{Answer, AnyRequest, List, Mode, Request};
+use smr_offer_state::Refusal;
 
 use super::backend::{Backend, Opened};
 use super::call::Call;
 use super::input::{HEAVY, Input, malformed, unfit};
 use super::operations::submit;
-use super::replicas::INSPECTIONS;
-use super::reply::{JSON, Json, Reply, Response, described_json, internal, typed};
+use super::reply::{JSON, Json, Reply, Response, described_json, typed};
 use super::route::Route;
 use crate::documents::{ANSWER_TYPE, Error};
 use crate::server::Server;
@@ -102,27 +98,11 @@ async fn answer<R: Request>(call: Call, Checked(request): Checked<R>) -> Result<
         Mode::View => Server::open(&call, &purpose).await?,
         _ => Opened::for_order(&call, &purpose).await?,
     };
-    let options = call.server.options(opened.dir.path());
-    let turn = if R::IS_HEAVY { Some(INSPECTIONS.acquire().await) } else { None };
-    // `orchestrator` reads and hashes files without yielding.
-    let performing = spawn_blocking(move || {
-        let _turn = turn;
-        perform(&request, &opened, &options)
-    });
-    let answer = performing.await.map_err(internal)??;
+    let answer = opened.administer(R::IS_HEAVY, async move |service| request.run(service).await).await?;
     let mut accepted = call.head.headers.get_all(ACCEPT).iter().filter_map(|types| types.to_str().ok());
     let (media_type, body) = match accepted.any(|types| types.contains(ANSWER_TYPE)) {
         true => (ANSWER_TYPE, json!(answer).to_string()),
         false => (JSON, answer.document),
     };
     Ok(Answered { media_type, body, of: PhantomData })
-}
-
-fn perform(request: &impl Request, opened: &Opened, options: &DeployOptions) -> Result<Answer, Refusal> {
-    let Opened { home, dir, provider, shown, .. } = opened;
-    // Only a change starts a program.
-    let customer = Some(Customer { is_trusted: false, shown });
-    let service = Service { home, dir, provider, options, customer, follower: &Unfollowed };
-    let answer = Handle::current().block_on(request.run(&service));
-    answer.map_err(|error| Reason::Conflict.because(shown(&error.cause())))
 }

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use smr_admin::operations::apply::Apply;
 use smr_admin::operations::down::Down;
+use smr_admin::operations::supervise::watch;
 use smr_admin::{Follower, Operation, Unfollowed};
 use smr_machines::{Lifetime, Places};
+use smr_orchestrator::Progress;
 use smr_orchestrator::logs::Logs;
-use smr_orchestrator::{Progress, Supervision};
 use smr_plan::ServiceName;
 use smr_records::options::{Consent, DeployOptions};
 use smr_records::record::Record;
@@ -138,7 +139,7 @@ impl Service {
         };
         // A supervision also ends when other commands have stopped the service and started it again.
         while self.record().is_some_and(|record| !record.stopped) {
-            Supervision::new(self.dir.clone(), &options, &self.provider, Vec::new()).run(&mut on_event).await;
+            watch(&self.target(&options, &smr_admin::Unfollowed), &mut on_event).await;
         }
         Ok(())
     }

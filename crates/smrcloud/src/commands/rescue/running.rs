@@ -2,46 +2,34 @@
 
 use std::process::ExitCode;
 
-use smr_orchestrator::stop_for_rescue;
+use smr_admin::operations::rescue::Adopt;
+use smr_admin::{Mode, Operation};
 use smr_plan::{Blueprint, Durability};
-use smr_records::service::ServiceDir;
-use smr_recovery::rescue::adoption::{TERM_MINUTES, adopt};
+use smr_recovery::rescue::adoption::TERM_MINUTES;
 use smr_text::layout::fitted;
 use smr_wire::ReplicaId;
 
-use super::{Rescue, down};
+use super::Rescue;
+use crate::administration::{Local, show};
 use crate::output::{Output, Trouble, ask};
 use crate::services;
 
 impl Rescue {
     pub(super) fn adopt_state(&self, replica: ReplicaId, output: Output) -> Result<ExitCode, Trouble> {
-        let (service, record) = services::service(&self.service)?;
+        let (service, _) = services::service(&self.service)?;
         let consequence = format!(
             "All replicas take the state of replica {replica}, now and at each checkpoint of the next {TERM_MINUTES} \
              minutes. They cannot check it, so a faulty replica could plant any data. Values that differed become \
              those of replica {replica}, and answers that clients got from others may no longer hold."
         );
         self.consent(&consequence, output)?;
-        let (runtime, provider) = (services::runtime()?, services::places()?);
-        let adopted = runtime.block_on(adopt(&service, &record, &provider, replica)).map_err(Trouble::new)?;
-        let done = format!("{} continues with the state of replica {replica}", adopted.name);
-        let written = output.result(&adopted, |adopted| {
-            fitted(&format!(
-                "{done}, certified after slot {}. Release a corrected program now.",
-                adopted.slot
-            ))
-        });
-        written.map_err(|lost| lost.but(done))?;
-        Ok(ExitCode::SUCCESS)
+        let adopt = Adopt(replica);
+        let answer = Local::on(&service, &services::options(".")?, output, async |it| adopt.run(it).await)??;
+        show(&answer, Mode::Order, output)
     }
 
-    /// Stops a stalled service, after the user's consent.
-    pub(super) fn stop_stalled(
-        &self,
-        service: &ServiceDir,
-        blueprint: &Blueprint,
-        output: Output,
-    ) -> Result<(), Trouble> {
+    /// Asks the user before a stalled service is stopped.
+    pub(super) fn consent_to_stop(&self, blueprint: &Blueprint, output: Output) -> Result<(), Trouble> {
         let name = &blueprint.name;
         let memory = match blueprint.durability == Durability::Memory {
             true => {
@@ -58,13 +46,7 @@ impl Rescue {
              that state.{memory}{upgrade} Values that were not deterministic are new, so answers with them may no \
              longer hold."
         );
-        self.consent(&consequence, output)?;
-        output.progress(&format!("stopping {name}, and executing its log"))?;
-        let (runtime, provider) = (services::runtime()?, services::places()?);
-        let lost = self.without.iter().copied().map(ReplicaId).collect();
-        // The examination names replicas that are out of reach.
-        let stopped = runtime.block_on(stop_for_rescue(service, &provider, down::STOP_TIMEOUT, &lost));
-        stopped.map_err(|error| down::trouble(&error, error.help()))
+        self.consent(&consequence, output)
     }
 
     fn consent(&self, consequence: &str, output: Output) -> Result<(), Trouble> {

@@ -2,102 +2,86 @@
 //! would order the settings that it knows again and again, and so remove newer ones.
 
 use std::cmp::Ordering;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use smr_admin::operations::supervise;
-use smr_node::trusted::tpm::Device;
 use smr_orchestrator::problem::Watch;
 use smr_orchestrator::watch_of;
-use smr_records::options::DeployOptions;
 use smr_records::record_store::RecordStore;
-use smr_records::service::{Home, ServiceDir};
+use smr_records::service::ServiceDir;
 
-use super::service;
-use crate::environment::{self, Variables};
-use crate::output::{Output, Trouble};
-use crate::services::TPM;
+use super::background::start;
+use crate::error::Error;
+use crate::service::Service;
 
 /// Time for a supervisor to exit, and for systemd to start the next one.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// Replaces the supervisor of `service` if this program is an upgrade of it, also in its unit.
-pub(super) fn replace(
-    home: &Home,
-    service: &ServiceDir,
-    tpm: &Device,
-    output: Output,
-) -> Result<(), Trouble> {
-    service::renew_unit(
-        service.name(),
-        |program| !program.exists() || order(program).is_some_and(Ordering::is_lt),
-        output,
-    );
-    let Some(pid) = supervisor(service).filter(|pid| is_outdated(*pid)) else { return Ok(()) };
-    restart(home, service, tpm, "an earlier program", output)?;
-    if let Some(pid) = supervisor(service).filter(|next| *next == pid || is_outdated(*next)) {
-        let (name, release) = (service.name(), order(Path::new(&format!("/proc/{pid}/exe"))));
-        let what = format!("the supervisor of {name} (process {pid}) runs an earlier program");
+/// Replaces the supervisor if this program is an upgrade of it.
+pub(crate) fn replace_outdated(service: &Service<'_>) -> Result<(), Error> {
+    let dir = service.dir;
+    let Some(pid) = supervisor(dir).filter(|pid| is_outdated(*pid)) else { return Ok(()) };
+    restart(service, "an earlier program")?;
+    if let Some(pid) = supervisor(dir).filter(|next| *next == pid || is_outdated(*next)) {
+        let what = format!("the supervisor of {} (process {pid}) runs an earlier program", dir.name());
         // It would start its own executable on a converted state, and remove the settings that it does not
         // know.
-        if release.is_some_and(Ordering::is_lt) {
-            return Err(Trouble::new(what).help("end it, and repeat this command; nothing has changed"));
+        if is_earlier(Path::new(&format!("/proc/{pid}/exe"))) {
+            return Err(Error::failed(what).with_help("end it, and repeat this command; nothing has changed"));
         }
-        output.warning(&format!("{what}; restart it"));
+        service.warn(format!("{what}; restart it"));
     }
     Ok(())
 }
 
 /// Restarts a supervisor in the background or under systemd. Leaves one in a terminal, since its replicas
 /// would stop with it. Returns whether there is none of that kind.
-pub(super) fn restart(
-    home: &Home,
-    service: &ServiceDir,
-    tpm: &Device,
-    has: &str,
-    output: Output,
-) -> Result<bool, Trouble> {
-    let Some(pid) = supervisor(service) else { return Ok(true) };
+pub(crate) fn restart(service: &Service<'_>, has: &str) -> Result<bool, Error> {
+    let dir = service.dir;
+    let Some(pid) = supervisor(dir) else { return Ok(true) };
     let Some(parent) = Parent::of(&read(pid, "cmdline"), &read(pid, "cgroup")) else { return Ok(false) };
-    output.progress(&format!("replacing the supervisor, which has {has}"))?;
+    service.follower.say(&format!("replacing the supervisor, which has {has}"));
     let stuck = || {
-        Trouble::new(format!("the supervisor with {has} (process {pid}) does not exit"))
-            .help("end that process, and repeat this command")
+        Error::failed(format!("the supervisor with {has} (process {pid}) does not exit"))
+            .with_help("end that process, and repeat this command")
     };
     // With the lock, the signal interrupts no repair.
-    let lock = within(|| service.lock().ok()).ok_or_else(stuck)?;
+    let lock = within(|| dir.lock().ok()).ok_or_else(stuck)?;
     // Another command may have replaced it meanwhile.
-    if supervisor(service) == Some(pid) {
+    if supervisor(dir) == Some(pid) {
         // After SIGTERM, that of a unit stops its replicas. After SIGKILL they continue, and it is restarted.
         let signal = if parent == Parent::Systemd { Signal::KILL } else { Signal::TERM };
         let number = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or_else(stuck)?;
         kill_process(number, signal).map_err(|_| stuck())?;
     }
     drop(lock);
-    within(|| (supervisor(service) != Some(pid)).then_some(())).ok_or_else(stuck)?;
-    let next = if parent == Parent::Systemd { within(|| supervisor(service)) } else { supervisor(service) };
+    within(|| (supervisor(dir) != Some(pid)).then_some(())).ok_or_else(stuck)?;
+    let next = if parent == Parent::Systemd { within(|| supervisor(dir)) } else { supervisor(dir) };
     if next.is_none() {
-        supervise::start(service, home.path(), tpm)?;
+        start(service)?;
     }
     Ok(true)
 }
 
-/// The variables of the running supervisor. Earlier releases keep them nowhere else.
-pub(super) fn variables(service: &ServiceDir) -> Variables {
-    let Some(pid) = supervisor(service) else { return Variables::new() };
+/// Whether `program` is of an earlier release than this one.
+#[must_use]
+pub fn is_earlier(program: &Path) -> bool {
+    order(program).is_some_and(Ordering::is_lt)
+}
+
+/// The environment of the running supervisor, and the value of its `--tpm`.
+#[must_use]
+pub fn started_with(service: &ServiceDir) -> Option<(BTreeMap<String, String>, Option<String>)> {
+    let pid = supervisor(service)?;
     let (environment, command_line) = (read(pid, "environ"), read(pid, "cmdline"));
     let pairs = environment.split('\0').filter_map(|pair| pair.split_once('='));
-    let pairs = pairs.filter(|(name, _)| environment::names().any(|known| known == *name));
     let tpm = command_line.split('\0').skip_while(|word| *word != "--tpm").nth(1);
-    // A supervisor in the background always has the flag.
-    let usual = DeployOptions::new(PathBuf::new(), PathBuf::new()).machine.tpm.to_string();
-    let tpm = tpm.filter(|device| *device != usual);
-    let pairs = pairs.chain(tpm.map(|device| (TPM, device)));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    Some((pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), tpm.map(str::to_owned)))
 }
 
 /// The starter of a supervisor without a terminal.
