@@ -2,6 +2,7 @@
 
 mod compat;
 mod excerpts;
+mod homes;
 mod hosts;
 mod house;
 mod links;

@@ -15,7 +15,7 @@ fn an_ignored_test_says_why_and_names_the_script_that_runs_it() {
         let name = function.and_then(|rest| rest.split('(').next()).expect("a function follows");
         let ending = match name {
             _ if name.ends_with("_entry_point") => "\"]",
-            _ if name.contains("extended_") || name.starts_with("drill_") => "; .ci/full runs it\"]",
+            _ if name.contains("extended_") => "; .ci/full runs it\"]",
             _ => "; .ci/run runs it\"]",
         };
         assert!(
@@ -28,7 +28,7 @@ fn an_ignored_test_says_why_and_names_the_script_that_runs_it() {
     assert!(ignored > 30, "only {ignored} tests were found: the check looks in the wrong place");
 }
 
-/// The name alone excludes a drill from `.ci/run`, so a test of the first tier must not have it.
+/// The name alone excludes a drill from `.ci/mutants`, so a test of the first tier must not have it.
 #[test]
 fn every_drill_is_an_ignored_test() {
     let lines = lines(".rs");

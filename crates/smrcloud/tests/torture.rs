@@ -56,7 +56,7 @@ async fn through_kills_stops_and_cut_links_clients_see_one_store_and_service_res
 /// The same faults while one replica lies all the time, which the service must survive. No other replica may
 /// be faulty while an answer is due.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_one_faulty_replica_of_four_changes_no_answer_while_links_are_cut() {
     let settings = Settings {
         seed: u64::from(std::process::id()),

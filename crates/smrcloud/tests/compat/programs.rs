@@ -94,7 +94,7 @@ impl Stored {
         }
         let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases/0.4.0");
         project.run(&format!(
-            "cp '{}'/* .; umask 077; mkdir ../home; echo 'a passphrase for tests' >passphrase",
+            "cp '{}'/* .; umask 077; echo 'a passphrase for tests' >passphrase",
             release.display()
         ));
         let archive = File::open(project.file(&format!("{name}.tar.zst"))).expect("an archive");

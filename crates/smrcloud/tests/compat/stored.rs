@@ -99,7 +99,7 @@ async fn a_write_of_0_4_0_that_exists_only_as_votes_is_kept() {
 }
 
 #[tokio::test]
-#[ignore = "starts real processes; .ci/full runs it"]
+#[ignore = "starts real processes; .ci/run runs it"]
 async fn drill_an_upgrade_survives_a_kill_after_each_step() {
     for lines in 1.. {
         let service = Service::unpacked("0.1.0", "bank-paxos");
@@ -154,12 +154,9 @@ impl Service {
     }
 
     fn new(release: &'static str, name: &'static str) -> Service {
-        Service {
-            release,
-            name,
-            home: smr_records::privacy::private_temporary().tempdir().expect("a directory"),
-            ports: Ports::default(),
-        }
+        let home = smr_records::privacy::private_temporary().tempdir().expect("a directory");
+        crate::homes::with_engine(home.path());
+        Service { release, name, home, ports: Ports::default() }
     }
 
     fn up(&self) {

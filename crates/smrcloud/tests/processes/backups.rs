@@ -63,7 +63,7 @@ async fn a_replica_does_not_vote_with_a_backup_that_cp_or_tar_put_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs rsync; .ci/full runs it"]
+#[ignore = "needs rsync; .ci/run runs it"]
 async fn drill_a_replica_does_not_vote_with_a_backup_that_rsync_put_back() {
     is_refused_after(&[
         "rsync -a \"$0/\" \"$1\"",

@@ -80,13 +80,13 @@ async fn ends_without_one(kind: Kind) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_bench_of_paxos_ends_in_time_while_one_replica_stands_still() {
     ends_without_one(PAXOS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_bench_of_pbft_ends_in_time_while_one_replica_stands_still() {
     ends_without_one(PBFT).await;
 }
@@ -102,7 +102,7 @@ async fn bench_of_a_service_that_stops_ends_in_time_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_bench_of_a_service_whose_replicas_are_all_killed_ends_before_its_calls_are_given_up() {
     let deployed = Deployed::up(PAXOS);
     let pids: Vec<u32> = (0..3).map(|replica| deployed.pid(replica)).collect();

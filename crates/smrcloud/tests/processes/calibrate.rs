@@ -31,7 +31,7 @@ fn json(output: &Output) -> Value {
 
 #[tokio::test]
 async fn an_interrupted_calibration_leaves_no_process_and_no_file() {
-    let deployed = Deployed::described(PAXOS);
+    let deployed = Deployed::described(PAXOS).without_engine();
     let home = deployed.home.path();
     let mut command = deployed.command(&["calibrate", &deployed.description()]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
@@ -45,7 +45,7 @@ async fn an_interrupted_calibration_leaves_no_process_and_no_file() {
 #[test]
 #[ignore = "starts real processes; .ci/run runs it"]
 fn a_damaged_calibration_stops_a_plan_and_an_unreachable_place_is_named() {
-    let deployed = Deployed::described(PAXOS);
+    let deployed = Deployed::described(PAXOS).without_engine();
     let (home, description) = (deployed.home.path(), deployed.description());
     deployed
         .describe_also(&format!("[[place]]\nname = \"oslo\"\ndocker = \"unix://{}/none\"\n", home.display()));
@@ -62,7 +62,7 @@ fn a_damaged_calibration_stops_a_plan_and_an_unreachable_place_is_named() {
 #[test]
 #[ignore = "starts real processes; .ci/run runs it"]
 fn a_plan_has_the_cost_that_up_has_measured() {
-    let deployed = Deployed::described(PAXOS);
+    let deployed = Deployed::described(PAXOS).without_engine();
     let (file, program) =
         (deployed.description(), format!("program = {:?}\nfuzz = 'required'", example("wallets")));
     fs::write(&file, fs::read_to_string(&file).expect("text").replace("builtin = \"kv\"", &program))

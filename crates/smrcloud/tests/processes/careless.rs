@@ -96,7 +96,7 @@ async fn make_mistakes(kind: Kind, times: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_mistakes_of_a_program_cost_only_the_commands_that_make_them() {
     make_mistakes(PBFT.on_disk(), 2).await;
 }
@@ -124,7 +124,7 @@ async fn a_panic_is_logged_with_its_verb_and_the_caller_is_sent_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_different_states_fail_the_check_and_the_advised_rescue_brings_checkpoints_back() {
     let deployed = up_diverging(PBFT.on_disk());
     let succeeds = |words: &[&str]| {

@@ -225,7 +225,7 @@ async fn help_and_usual_output_fit_into_80_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 async fn a_proof_that_call_writes_is_verified_by_another_language() {
     const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/verify_reply.py");
     let verify = |proof: File| {

@@ -173,6 +173,7 @@ impl Deployed {
             home: smr_records::privacy::private_temporary().tempdir().expect("a directory"),
             kind,
         };
+        crate::homes::with_engine(deployed.home.path());
         let text = format!(
             "name = \"kv\"\n{access}[application]\nbuiltin = \"kv\"\n[wish]\nfaults = 1\n{}\n\
              durability = \"{}\"\n[protocol]\nname = \"{}\"\n",
@@ -180,6 +181,12 @@ impl Deployed {
         );
         std::fs::write(deployed.description(), text).expect("a description");
         deployed
+    }
+
+    /// Removes the engine that all tests share, for a test that counts files or changes their owner.
+    pub(crate) fn without_engine(self) -> Deployed {
+        std::fs::remove_dir_all(self.home.path().join("engines")).expect("it is there");
+        self
     }
 
     pub(crate) fn run(&self, arguments: &[&str]) -> Output {

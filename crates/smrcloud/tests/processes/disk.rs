@@ -83,19 +83,19 @@ async fn paxos_loses_nothing_when_its_replicas_are_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_mencius_loses_nothing_when_its_replicas_are_killed() {
     continues(MENCIUS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_ebawa_loses_nothing_when_its_replicas_are_killed_and_its_cores_with_them() {
     continues(EBAWA).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_minbft_loses_nothing_when_its_replicas_are_killed_and_its_cores_with_them() {
     continues(MINBFT).await;
 }
@@ -184,7 +184,7 @@ async fn up_brings_back_the_replicas_of_a_detached_service_that_ended() {
 /// All replicas are killed under load and one loses its disk. Only this one may know an acknowledged command,
 /// so `up` continues only with `--rescue`.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_service_without_cores_continues_without_a_disk_only_if_that_is_allowed() {
     let deployed = Deployed::up(MINBFT.on_disk());
     let before = deployed.descriptor();

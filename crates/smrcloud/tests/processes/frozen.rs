@@ -67,7 +67,7 @@ fn slot(deployed: &Deployed, replica: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_frozen_under_pbft() {
     comes_back(PBFT).await;
 }
@@ -79,19 +79,19 @@ async fn frozen_under_paxos() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_frozen_under_mencius() {
     comes_back(MENCIUS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_frozen_under_minbft() {
     comes_back(MINBFT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_frozen_under_ebawa() {
     comes_back(EBAWA).await;
 }

@@ -81,7 +81,7 @@ fn passes(dir: &str, program: &[PathBuf], commands: u64, verbs: usize) {
 }
 
 #[test]
-#[ignore = "starts real processes; .ci/full runs it"]
+#[ignore = "starts real processes; .ci/run runs it"]
 fn drill_mistakes_of_a_rust_program_are_found_and_shrunk_to_scripts_that_repeat_them() {
     OF_BOTH[..7].iter().chain(&OF_RUST).for_each(|mistake| is_found(&[example("wallets")], *mistake));
 }

@@ -44,7 +44,8 @@ async fn a_disk_that_died_under_one_replica_stops_no_command() {
 #[ignore = "needs root; .ci/run runs it"]
 async fn root_looks_at_the_service_of_another_user_and_changes_nothing() {
     assert!(rustix::process::geteuid().is_root(), "only root can give a service to another user");
-    let deployed = Deployed::up(PAXOS.on_disk());
+    let deployed = Deployed::described(PAXOS.on_disk()).without_engine();
+    deployed.up_again();
     // A replica may rename a file meanwhile.
     let give_to = async |user: &str| {
         let mut chown = Command::new("chown");
@@ -70,7 +71,7 @@ fn no_umask_opens_a_home_or_stops_a_command() {
         let project = Project::new();
         let application = format!("program = {:?}", super::example("wallets"));
         project.write("s.toml", &format!("name = 's'\n[application]\n{application}\n[wish]\nfaults = 0"));
-        project.run(&format!("umask {umask}; smrcloud up s.toml --detach; smrcloud down s"));
+        project.run(&format!("rm -r ../home; umask {umask}; smrcloud up s.toml --detach; smrcloud down s"));
         // The list for Prometheus is public.
         let open = project.run("find ../home -perm /022 ! -type l -o -type d -perm /077 ! -name prometheus");
         assert_eq!(open, "", "umask {umask}");

@@ -131,14 +131,14 @@ async fn killed_applications_and_replicas_lose_no_acknowledged_command() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
+#[ignore = "needs Python; .ci/run runs it"]
 async fn drill_an_application_with_its_own_memory_loses_nothing_either() {
     let stub = PYTHON.built("stub");
     survives_kills(&Service::described(PAXOS, &format!("command = [{stub:?}, 'memory']")), "add 1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Node.js; .ci/full runs it"]
+#[ignore = "needs Node.js; .ci/run runs it"]
 async fn drill_a_command_that_fails_differs_exits_or_hangs_costs_only_its_reply() {
     let stub = TYPESCRIPT.built("stub");
     let service = Service::described(MINBFT, &format!("command = [{stub:?}]"));

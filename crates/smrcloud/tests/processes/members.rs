@@ -42,7 +42,7 @@ fn configuration(deployed: &Deployed) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_service_grows_replaces_all_its_replicas_and_shrinks_under_load() {
     let deployed = Deployed::up(PBFT.on_disk());
     let (description, key) = (deployed.description(), deployed.descriptor().service_key);
@@ -68,7 +68,7 @@ async fn drill_a_service_grows_replaces_all_its_replicas_and_shrinks_under_load(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_change_continues_after_its_command_and_a_replica_were_killed() {
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
@@ -97,7 +97,7 @@ async fn drill_a_change_continues_after_its_command_and_a_replica_were_killed() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_service_with_new_members_is_restored_from_a_backup_under_its_key() {
     let deployed = Deployed::up(PBFT.on_disk());
     let key = deployed.descriptor().service_key;
@@ -133,7 +133,7 @@ async fn a_replica_that_lost_its_keys_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_one_before_another_leaves() {
     let deployed = Deployed::up(PBFT.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);
@@ -165,7 +165,7 @@ async fn drill_a_refresh_erases_earlier_keys_and_a_member_without_a_share_gets_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_service_continues_with_trusted_cores_and_without_them_again() {
     let deployed = Deployed::up(PBFT.on_disk());
     let (description, key) = (deployed.description(), deployed.descriptor().service_key);
@@ -201,7 +201,7 @@ async fn drill_a_service_continues_with_trusted_cores_and_without_them_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_no_replica_that_clients_believed_stays_when_machines_may_lie() {
     let deployed = Deployed::up(PAXOS.on_disk());
     let clients = Clients::start(deployed.descriptor(), 2);

@@ -176,7 +176,7 @@ pub(crate) fn docker(engine: &Dockerd, arguments: &[&str]) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs root and Docker; .ci/full runs it"]
+#[ignore = "needs root and Docker; .ci/run runs it"]
 async fn drill_a_service_over_three_engines_loses_no_write_and_returns_to_full_strength() {
     let network = Network::new();
     let hosts = ["berlin", "oslo", "rome"].map(|name| network.host(name));

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::homes;
 use crate::processes::DEADLINE;
 use crate::processes::deployed::signal;
 
@@ -30,6 +31,7 @@ impl Project {
         path.extend(std::env::split_paths(&std::env::var_os("PATH").expect("a path")));
         let project = Project { root: tempfile::tempdir().expect("a directory"), path, prefix: Vec::new() };
         fs::create_dir(project.file("")).expect("a directory");
+        homes::with_engine(&project.root.path().join("home"));
         project
     }
 

@@ -86,7 +86,7 @@ async fn killed(kind: Kind) -> (Deployed, Clients) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_service_that_lost_two_of_four_replicas_continues_under_its_key_without_a_lost_answer() {
     let (deployed, clients) = killed(PBFT).await;
     let before = deployed.descriptor();
@@ -189,7 +189,7 @@ async fn a_service_that_lost_three_of_four_replicas_continues_under_a_new_key_wi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_killed_rescue_is_finished_by_the_same_command_under_either_key() {
     let deployed = Deployed::up(PBFT.on_disk());
     succeeds(&deployed, &["call", "kv", "put", "known", "before"]);
@@ -248,7 +248,7 @@ async fn minbft_continues_under_its_key_with_the_store_of_one_replica_and_the_ke
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_corrupted_log_is_named_and_the_other_survivor_fills_its_gap() {
     let deployed = Deployed::up(PBFT.on_disk());
     for number in 0..20 {

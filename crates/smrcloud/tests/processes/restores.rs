@@ -235,7 +235,7 @@ async fn a_back_up_that_was_changed_or_cut_off_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_a_killed_restore_is_finished_by_the_same_command_under_either_key() {
     let service = Deployed::up(PAXOS.on_disk());
     let made = back_up(&service, &["--with-keys"]).await;

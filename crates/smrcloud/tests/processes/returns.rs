@@ -97,7 +97,7 @@ fn shorten_log(replica: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_whose_stores_are_old_discard_them_while_enough_others_run() {
     comes_back(PAXOS.on_disk(), |_, replica| shorten_log(replica)).await;
 }
@@ -109,19 +109,19 @@ async fn replicas_of_minbft_come_back_with_other_cores() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_of_ebawa_come_back_with_other_cores() {
     comes_back(EBAWA, |_, _| {}).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_of_pbft_return_without_the_contents_of_their_memory() {
     comes_back(PBFT, |_, _| {}).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_of_pbft_come_back_without_their_disks() {
     comes_back(PBFT.on_disk(), lose_store).await;
 }
@@ -133,13 +133,13 @@ async fn replicas_of_paxos_come_back_without_their_disks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_of_mencius_come_back_without_their_disks() {
     comes_back(MENCIUS.on_disk(), lose_store).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_replicas_of_ebawa_come_back_without_their_disks() {
     comes_back(EBAWA.on_disk(), lose_store).await;
 }

@@ -36,7 +36,8 @@ fn replicas_restart_one_at_a_time_with_another_smrcloud() {
 #[test]
 #[ignore = "starts real replicas; .ci/run runs it"]
 fn the_services_of_a_home_share_one_file_of_smrcloud_until_the_last_is_erased() {
-    let service = Deployed::up(PAXOS.on_disk());
+    let service = Deployed::described(PAXOS.on_disk()).without_engine();
+    service.up_again();
     let description =
         "name = 'other'\n[application]\nbuiltin = 'bank'\n[wish]\nfaults = 0\nagainst = 'crash'\n";
     let file = service.home.path().join("other.toml");

@@ -72,7 +72,7 @@ async fn a_listed_client_is_served_while_another_holds_half_requests_and_opens_s
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts real replicas; .ci/full runs it"]
+#[ignore = "starts real replicas; .ci/run runs it"]
 async fn drill_status_answers_while_hundreds_of_connections_say_nothing() {
     raise_open_files();
     let deployed = Deployed::up(PAXOS);

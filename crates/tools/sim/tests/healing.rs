@@ -74,7 +74,7 @@ fn flip(protocol: ProtocolName, seed: u64) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_a_flipped_bit_is_found_within_the_promised_checkpoints_and_healed_and_no_client_sees_it() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
         let found: Vec<Option<u64>> = (1..=6).map(|seed| flip(protocol, seed)).collect();

@@ -124,7 +124,7 @@ fn a_service_grows_replaces_members_and_shrinks_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_members_change_although_machines_crash_and_links_break() {
     for seed in 0..4 {
         changes(PBFT, true, Days::Bad, seed, GROUPS);
@@ -202,7 +202,7 @@ fn a_service_changes_to_trusted_cores_and_back_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_a_service_changes_to_trusted_cores_and_back_although_machines_crash() {
     for seed in 0..4 {
         changes(PBFT, true, Days::Bad, seed, MODELS);
@@ -224,7 +224,7 @@ fn another_protocol_of_the_same_model_takes_over_under_load() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_a_service_goes_through_every_change_with_crashes_and_a_faulty_replica() {
     for (changes, seeds) in
         [(Changes::in_memory(), 1..=2), (Changes::on_disk(), 3..=5), (Changes::on_disk().atomic(), 6..=6)]

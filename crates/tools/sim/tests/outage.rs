@@ -74,7 +74,7 @@ fn recovers_after_us(protocol: ProtocolName, faults: u16, first: usize) -> u64 {
 }
 
 #[test]
-#[ignore = "takes seconds; .ci/full runs it"]
+#[ignore = "takes seconds; .ci/run runs it"]
 fn drill_a_service_answers_soon_after_an_outage_though_those_that_may_fail_still_stand_still() {
     for protocol in PROTOCOLS.iter().copied().filter(|protocol| protocol.profile().faults_max > 0) {
         for faults in [1, 2] {

@@ -67,7 +67,7 @@ fn each_forgets_once(protocol: ProtocolName, durable: bool, seed: u64) {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_replicas_may_lose_their_votes_one_after_the_other() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Paxos, ProtocolName::Mencius, ProtocolName::Ebawa] {
         for (durable, seed) in [(true, 1), (true, 2), (false, 3)] {

@@ -85,7 +85,7 @@ fn a_primary_that_runs_a_tenth_of_the_time_is_replaced() {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_a_faulty_replica_cannot_have_a_quick_primary_replaced() {
     for protocol in [ProtocolName::Pbft, ProtocolName::Minbft] {
         for misdeed in [Misdeed::BlamePrimaries, Misdeed::FloodForwards, Misdeed::ReplayRequests] {

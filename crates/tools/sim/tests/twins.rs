@@ -19,7 +19,7 @@ fn run(twins: &Twins, count: usize) -> Summary {
 }
 
 #[test]
-#[ignore = "simulates for over ten seconds; .ci/full runs it"]
+#[ignore = "simulates for over ten seconds; .ci/run runs it"]
 fn drill_two_machines_with_the_keys_of_one_replica_violate_no_invariant() {
     for rounds in [2, 3] {
         let all = run(&Twins::new(rounds), 2_500);

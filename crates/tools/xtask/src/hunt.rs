@@ -209,7 +209,7 @@ mod tests {
     /// `.ci/full` calls this test in place of the command, because it is built with the others.
     #[test]
     #[ignore = "takes minutes; .ci/full runs it"]
-    fn drill_every_known_bug_is_found() {
+    fn extended_every_known_bug_is_found() {
         assert_found(|ground| !matches!(ground, Ground::Drill(_)));
     }
 

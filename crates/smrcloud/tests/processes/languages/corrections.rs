@@ -27,7 +27,7 @@ app.convert("marks", "rows", lambda ctx, key, row: row + "+" + mark)
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
+#[ignore = "needs Python; .ci/run runs it"]
 async fn drill_a_release_passes_a_hanging_command_and_one_whose_migration_differs_is_cancelled() {
     let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'app.py']");
     service.describe_also("[settings]\ncommand_ms = '2 min'\n");

@@ -138,7 +138,7 @@ async fn a_release_that_changes_the_kind_gets_its_scheduler_also_by_rollback() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
+#[ignore = "needs Python; .ci/run runs it"]
 async fn drill_a_named_scheduler_with_rounds_stays_and_gives_a_warning() {
     let service = running(&declaring("True")).await;
     let description = fs::read_to_string(service.path("kv.toml")).expect("it is there");
@@ -152,7 +152,7 @@ async fn drill_a_named_scheduler_with_rounds_stays_and_gives_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
+#[ignore = "needs Python; .ci/run runs it"]
 async fn drill_a_service_is_restored_and_rescued_without_its_script() {
     let service = running(&declaring("True")).await;
     let has_auto = || service.status()["replicas"][0]["scheduler"] == "auto";

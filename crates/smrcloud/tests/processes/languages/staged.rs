@@ -44,7 +44,7 @@ async fn a_conversion_ends_without_its_command_and_is_computed_again_if_its_chec
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python; .ci/full runs it"]
+#[ignore = "needs Python; .ci/run runs it"]
 async fn drill_a_rescue_begins_with_the_program_that_only_the_replicas_have_released() {
     rescue_after_a_conversion(|_| {}).await;
 }

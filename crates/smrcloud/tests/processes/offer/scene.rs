@@ -40,6 +40,7 @@ impl Scene {
     }
 
     pub(crate) fn serve(&mut self, dir: &str, flags: &str) -> Server {
+        crate::homes::with_engine(&self.project.file(&format!("../{dir}")));
         let line =
             format!("smrcloud serve --json --listen 127.0.0.1:0 --dir ../{dir} {flags} 2>>../servers.log");
         let running = self.project.start(&line);

@@ -22,7 +22,7 @@ const THERE: &str = "X-Forwarded-For: 192.0.2.2";
 
 /// The parts share one service, because its start takes longer than they do.
 #[test]
-#[ignore = "needs Python with py_ecc; .ci/run runs it"]
+#[ignore = "needs Python with a BLS library; .ci/run runs it"]
 fn a_public_gateway_serves_only_exposed_verbs_and_refuses_a_caller_at_each_limit() {
     let shop = Shop::up();
     let gateway = shop.gateway("--public");
