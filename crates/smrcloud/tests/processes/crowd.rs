@@ -51,3 +51,21 @@ async fn no_call_loses_its_session_to_another_one_if_there_are_too_many() {
     assert!(said.iter().all(|said| said.contains("no room for another session now")), "{said:?}");
     assert!(answered.len() >= ROOM, "only {} were answered: {said:?}", answered.len());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts real replicas; .ci/run runs it"]
+async fn an_import_waits_until_a_session_gives_way() {
+    let deployed = Deployed::up_with_sessions(PAXOS, 16).await;
+    let rows = deployed.home.path().join("rows.jsonl");
+    std::fs::write(&rows, r#"{"key": "imported", "value": "yes"}"#).expect("a file");
+    let descriptor = deployed.descriptor();
+    let idle: Vec<_> = (0..16).map(|_| client(&descriptor, 30_000)).collect();
+    for client in &idle {
+        client.call(b"put k v".to_vec()).await.expect("there is room");
+    }
+    let import =
+        deployed.run(&["import", "kv", rows.to_str().expect("text"), "--table", "entries", "--replace"]);
+    // Only the service can say this, and only in a session.
+    let said = String::from_utf8_lossy(&import.stderr);
+    assert!(said.contains("only an atomic program with declared commands takes imports"), "{said}");
+}

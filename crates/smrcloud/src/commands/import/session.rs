@@ -26,6 +26,9 @@ use crate::services;
 const ATTEMPTS_MAX: u32 = 4;
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
+/// Attempts to get a session. They outlast the 30 s for which those of an ended process stay in use.
+const ROOM_ATTEMPTS_MAX: u32 = 80;
+
 /// Further requests wait while this many bytes have no answer. More would delay other clients.
 const WINDOW_BYTES: usize = 256 << 10;
 
@@ -166,6 +169,11 @@ const REPEAT: &str = "repeat the command; it continues where it has stopped";
 
 /// Pauses before the next attempt, or fails.
 fn tolerate(failure: &Failure, failures: &mut u32) -> Result<(), Trouble> {
+    if matches!(failure, Failure::Refused(smr_wire::Refusal::Full)) && *failures < ROOM_ATTEMPTS_MAX {
+        *failures += 1;
+        std::thread::sleep(RETRY_AFTER);
+        return Ok(());
+    }
     let may_pass = match failure {
         Failure::Fault(_) => false,
         Failure::Forbidden { why } => *why == UNAVAILABLE,
