@@ -267,7 +267,7 @@ components:
         | 404 | not_found | did not run |
         | 404 | no_stream | names no readable stream |
         | 405 | method_not_allowed | did not run |
-        | 409 | refused | was refused by the application; only for /v1/commands |
+        | 409 | refused | was refused by the application; only for /v1/commands, where `--refusal-status` can set another status |
         | 409 | held | did not run; another worker has the lease |
         | 409 | lease_lost | did not run; another worker has taken over, or an operator has changed the consumer |
         | 410 | trimmed | names a cursor whose next events are gone |
@@ -311,7 +311,8 @@ components:
       properties:
         reply: { type: [string, "null"], description: Null if the reply is not UTF-8. }
         reply_base64: { type: string, contentEncoding: base64, description: The reply as any bytes. }
-        refused: { type: boolean, description: "Whether the reply begins with `error: `, which a stored value may do too." }
+        refused: { type: boolean, description: "Whether the application has refused the command. The reply is then `error: ` and the reason." }
+        refusal_code: { type: string, description: "The program's own code of the refusal, if it gave one." }
         proof: { $ref: "#/components/schemas/Proof", description: If the call has asked for it. }
     Proof:
       type: object
@@ -359,5 +360,6 @@ components:
       properties:
         code: { type: string, description: The kind of the failure. }
         error: { type: string, description: A sentence for people. }
+        refusal_code: { type: string, description: "With `refused`, the code that the program gave." }
         proof: { type: object, description: "With `?proof=true`, if the service has given this outcome." }
     Hex: { type: string, pattern: "^([0-9a-f]{2})*$" }

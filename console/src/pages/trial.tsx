@@ -1,7 +1,7 @@
 // A trial call, from the form of a declared command or from a line. This browser verifies its proof.
 
 import { useMemo, useState } from "preact/hooks";
-import { verify } from "smrcloud/proof";
+import { Refusal, verify } from "smrcloud/proof";
 
 import { ask, Failure, operate, type Schema } from "../api";
 import { type Catalog, type Draft, plain, Shape, wordsOf } from "../arguments";
@@ -151,9 +151,20 @@ function laidOut(reply: string): string {
   return value instanceof Failure ? reply : plain(value, "");
 }
 
+type Reply = Pick<Schema["TrialAnswer"], "reply" | "refused" | "refusal_code">;
+
+function replyIn(proof: string, { service, service_key }: Descriptor): Reply {
+  try {
+    return { reply: new TextDecoder().decode(verify(proof, service, service_key)), refused: false };
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    return { reply: `error: ${error.message}`, refused: true, refusal_code: error.code };
+  }
+}
+
 /** With a proof, the shown reply is the one in the proof, whatever else the server has sent. */
 function Answer({
-  answer: { reply, proof, slot, took_us },
+  answer: { proof, slot, took_us, ...sent },
   descriptor,
   show,
 }: {
@@ -161,11 +172,7 @@ function Answer({
   descriptor: Descriptor;
   show: (reply: string) => string;
 }) {
-  const [checked] = useState(() =>
-    attempt(() =>
-      proof ? new TextDecoder().decode(verify(proof, descriptor.service, descriptor.service_key)) : reply,
-    ),
-  );
+  const [checked] = useState(() => attempt(() => (proof ? replyIn(proof, descriptor) : sent)));
   if (checked instanceof Failure) {
     return (
       <p class="notice bad" role="alert">
@@ -176,8 +183,9 @@ function Answer({
   const facts = `Slot ${slot}, after ${span(took_us / 1000)}.`;
   return (
     <div class="stack" role="status">
-      <pre class={checked.startsWith("error: ") ? "answer notice bad" : "answer"}>
-        {show(checked) || "(an empty answer)"}
+      <pre class={checked.refused ? "answer notice bad" : "answer"}>
+        {show(checked.reply) || "(an empty answer)"}
+        {checked.refusal_code && ` (${checked.refusal_code})`}
       </pre>
       {proof ? (
         <>

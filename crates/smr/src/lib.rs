@@ -104,8 +104,8 @@
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let client = smr::client::connect_as("visits.json", "client.key")?;
-//! let answer = client.call(b"visit".to_vec()).await?;
-//! println!("{}", String::from_utf8_lossy(&answer.outcome));
+//! let answer = smr::answer::decode(client.call(b"visit".to_vec()).await?.outcome);
+//! println!("{}, refused: {}", String::from_utf8_lossy(&answer.bytes), answer.is_refusal);
 //! client.close().await;
 //! # Ok(())
 //! # }
@@ -123,7 +123,7 @@ pub use borsh;
 pub use smr_crypto::PublicKey;
 pub use smr_stored_macro::stored;
 pub use smr_wire::web::Allow;
-pub use smr_wire::{ClientId, Timestamp};
+pub use smr_wire::{ClientId, Timestamp, answer};
 
 #[cfg(feature = "service")]
 pub use commands::{Command, Commands, Handler, Refusal};

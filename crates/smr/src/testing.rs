@@ -365,7 +365,7 @@ fn digests(chunks: &[Chunk]) -> Vec<Digest> {
 /// The result of a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Reply {
-    /// The application's reply.
+    /// The application's [answer](crate::answer). It compares with the text that a caller sees.
     Answer(Vec<u8>),
     /// The reason for a missing reply, such as a panic. A client gets a failure.
     Fault(String),
@@ -387,14 +387,16 @@ impl Reply {
 
 impl PartialEq<&str> for Reply {
     fn eq(&self, text: &&str) -> bool {
-        matches!(self, Reply::Answer(bytes) if bytes == text.as_bytes())
+        matches!(self, Reply::Answer(bytes) if crate::answer::decode(bytes.clone()).bytes == text.as_bytes())
     }
 }
 
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Reply::Answer(bytes) => f.write_str(&String::from_utf8_lossy(bytes)),
+            Reply::Answer(bytes) => {
+                f.write_str(&String::from_utf8_lossy(&crate::answer::decode(bytes.clone()).bytes))
+            }
             Reply::Fault(why) => f.write_str(why),
             Reply::Waits => f.write_str("the command waits"),
         }

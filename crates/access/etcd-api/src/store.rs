@@ -278,8 +278,8 @@ impl Store {
                 .call_in(lane, Call { command, key: None, deadline, wants_proof: false })
                 .await
             {
-                Ok(answer) if answer.refused => return Err(failure::of_text(&answer.reply)),
-                Ok(answer) => return self.receive(&answer.reply),
+                Ok(answer) if answer.reply.is_refusal => return Err(failure::of_text(&answer.reply.bytes)),
+                Ok(answer) => return self.receive(&answer.reply.bytes),
                 Err(error) => error,
             };
             let is_lost = only_reads && matches!(error.code, Code::Fault | Code::Unknown);

@@ -16,9 +16,9 @@ use axum::response::Response;
 use serde::de::IgnoredAny;
 use smr_exec::declared::UNDECLARED;
 use smr_schema::Catalog;
-use smr_schema::form::{self, NO_SUCH_VERB, WRONG_ARGUMENT, WRONG_ARGUMENTS};
+use smr_schema::form::{self, ARGUMENTS_EXCEED, NO_SUCH_VERB, WRONG_ARGUMENT, WRONG_ARGUMENTS};
 use smr_wire::Descriptor;
-use smr_wire::client::ERROR_PREFIX;
+use smr_wire::answer::{Decoded, decode};
 use smr_wire::web::{Content, Envelope, Once, Sender};
 
 use crate::envelopes::{Exchange, detached, from_now, question};
@@ -26,6 +26,7 @@ use crate::error::{Code, Error};
 use crate::gateway::{Call, Command, DEADLINE, Gateway};
 use crate::json::{self, JSON};
 use crate::keys::Key;
+use crate::refusal_statuses::RefusalStatuses;
 use crate::{headers, normal_form, openapi};
 
 pub(crate) async fn call(
@@ -80,7 +81,10 @@ pub(crate) fn response(gateway: &Gateway, exchange: Exchange) -> Response {
     let Descriptor { name, service_key, .. } = gateway.descriptor();
     let proof = exchange.proof(*service_key);
     let is_visitor = exchange.envelope.sender != Sender::Client;
-    match (exchange.reply().and_then(accepted), proof) {
+    match (
+        exchange.reply().and_then(|reply| accepted(decode(reply), &gateway.config.refusal_statuses)),
+        proof,
+    ) {
         (Ok(result), None) => json::text_response(result),
         (Ok(result), Some(proof)) => {
             let head = format!(r#"{{"proof":{},"result":"#, serde_json::json!(proof));
@@ -103,7 +107,7 @@ pub(crate) async fn wrong_method() -> Error {
 
 async fn ask(gateway: &Arc<Gateway>, Named { command, key, deadline, .. }: Named) -> Result<Vec<u8>, Error> {
     let call = Call { command: Command::Bytes(command), key, deadline, wants_proof: false };
-    accepted(gateway.call(call).await?.reply)
+    accepted(gateway.call(call).await?.reply, &gateway.config.refusal_statuses)
 }
 
 /// Sends a command in an envelope of the gateway's own client, which has the same keys as its other calls.
@@ -158,13 +162,17 @@ pub(crate) fn parameters(query: Option<&str>) -> Result<(Duration, bool), Error>
 }
 
 /// The reply, or its refusal as an error.
-pub(crate) fn accepted(reply: Vec<u8>) -> Result<Vec<u8>, Error> {
-    let Some(reason) = reply.strip_prefix(ERROR_PREFIX).map(String::from_utf8_lossy) else {
-        return Ok(reply);
-    };
-    let code = if reply == UNDECLARED || reason == NO_SUCH_VERB {
+pub(crate) fn accepted(reply: Decoded, statuses: &RefusalStatuses) -> Result<Vec<u8>, Error> {
+    let Some(reason) = reply.reason() else { return Ok(reply.bytes) };
+    if let Some(code) = reply.code {
+        let status = statuses.of(&code).unwrap_or(Code::Refused.forms().1);
+        return Err(Error { refusal: Some((code, status)), ..Code::Refused.because(reason) });
+    }
+    let code = if reply.bytes == UNDECLARED || reason == NO_SUCH_VERB {
         Code::NotFound
-    } else if reason.starts_with(WRONG_ARGUMENT) || reason == WRONG_ARGUMENTS {
+    } else if [WRONG_ARGUMENT, ARGUMENTS_EXCEED].iter().any(|it| reason.starts_with(it))
+        || reason == WRONG_ARGUMENTS
+    {
         Code::Invalid
     } else {
         Code::Refused
@@ -200,6 +208,12 @@ mod tests {
 
     #[test]
     fn a_refusal_has_the_code_of_its_cause() {
+        let statuses = RefusalStatuses::from_iter("gone=410".parse());
+        let accepted = |reply: Vec<u8>| accepted(decode(reply), &statuses);
+        for (code, status) in [("gone", 410), ("other", 409)] {
+            let error = accepted(smr_wire::answer::of_refusal(NO_SUCH_VERB, Some(code))).unwrap_err();
+            assert_eq!((error.code, json::refusal(&error, None).status().as_u16()), (Code::Refused, status));
+        }
         let code = |reason: &str| accepted(format!("error: {reason}").into()).unwrap_err().code;
         let codes = [NO_SUCH_VERB, &form::wrong_argument("a", "no"), "sold out"].map(code);
         assert_eq!(codes, [Code::NotFound, Code::Invalid, Code::Refused]);

@@ -19,6 +19,8 @@ pub struct Error {
     pub code: Code,
     /// For people.
     pub text: String,
+    /// The program's own code of a refusal, with its status.
+    pub(crate) refusal: Option<(String, StatusCode)>,
 }
 
 impl Error {
@@ -33,6 +35,7 @@ impl Error {
     /// Two refusals ask a caller from the web for other credentials.
     pub(crate) fn for_visitor(self) -> Error {
         match self.text.as_str() {
+            _ if self.refusal.is_some() => self,
             SIGN_IN_FIRST => Code::Unauthorized.because(self.text),
             FORBIDDEN => Code::Forbidden.because(self.text),
             _ => self,
@@ -74,7 +77,7 @@ pub enum Code {
 
 impl Code {
     pub(crate) fn because(self, text: impl Into<String>) -> Error {
-        Error { code: self, text: text.into() }
+        Error { code: self, text: text.into(), refusal: None }
     }
 
     /// The value of the header `Retry-After`.

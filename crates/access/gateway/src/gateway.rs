@@ -1,7 +1,7 @@
 //! Calls, whichever protocol brought them. Each attempt at a command is a task of its own, so its outcome is
 //! stored even if the caller hangs up.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,8 @@ use smr_client::connect::BadClient;
 use smr_client::outcome::Route;
 use smr_client::{Client, Failure, Proven};
 use smr_crypto::{Digest, IdentityKey};
-use smr_wire::client::{ProofKind, is_error};
+use smr_wire::answer::{Decoded, decode};
+use smr_wire::client::ProofKind;
 use smr_wire::frames::Accepts;
 use smr_wire::idempotency::Acknowledgement;
 use smr_wire::web::Sealed;
@@ -27,6 +28,7 @@ use crate::feed::Feeds;
 use crate::keys::{Key, KeyLimits, Keys};
 use crate::proof::Proof;
 use crate::receipts::{Receipts, receipt};
+use crate::refusal_statuses::RefusalStatuses;
 use crate::sessions::{Ended, Sessions, Terms, suits};
 use crate::windows::{Lane, Place, SESSIONS, Windows};
 use crate::words::{command_of, for_any_application};
@@ -47,6 +49,8 @@ pub struct Gateway {
     pub(crate) sessions: Sessions,
     /// The last known `command_bytes_max`.
     pub(crate) limit: AtomicU32,
+    /// How far the time of envelopes is ahead of this machine's clock, in ms, as far as it is known.
+    pub(crate) lead_ms: AtomicI64,
     /// The lock lets one thread at a time read the source.
     source: tokio::sync::Mutex<Option<Source>>,
     state: Mutex<State>,
@@ -74,6 +78,7 @@ impl Gateway {
             bodies: Budget::default(),
             feeds: Feeds::new(),
             limit: config.command_bytes_max.into(),
+            lead_ms: 0.into(),
             source: None.into(),
             config,
         })
@@ -159,7 +164,7 @@ impl Gateway {
         }
         self.room_for_reply(proven.outcome.len(), call.deadline.saturating_sub(began.elapsed())).await?;
         let proof = call.wants_proof.then(|| Proof::new(service, service_key, self.client, proven.clone()));
-        Ok(Answer { refused: is_error(&proven.outcome), reply: proven.outcome, proof })
+        Ok(Answer { reply: decode(proven.outcome), proof })
     }
 
     pub(crate) async fn room_for_reply(&self, bytes: usize, limit: Duration) -> Result<(), Error> {
@@ -376,6 +381,8 @@ pub struct Config {
     pub usages: Option<&'static [Usage]>,
     /// Limits of idempotency keys.
     pub keys: KeyLimits,
+    /// The HTTP statuses of refusals.
+    pub refusal_statuses: RefusalStatuses,
 }
 
 /// The request of one caller.
@@ -402,10 +409,8 @@ pub enum Command {
 
 /// The verified result of a [`Call`].
 pub struct Answer {
-    /// The bytes that the application returned.
-    pub reply: Vec<u8>,
-    /// Whether the reply is an error of the application.
-    pub refused: bool,
+    /// The result or the refusal of the application.
+    pub reply: Decoded,
     /// Present if the call asked for it.
     pub proof: Option<Proof>,
 }

@@ -29,9 +29,10 @@ pub(crate) struct Methods(Arc<Gateway>);
 #[tonic::async_trait]
 impl gateway_server::Gateway for Methods {
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallResponse>, Status> {
-        let Answer { reply, refused, proof } = Gateway::call(&self.0, call(request)?).await?;
+        let Answer { reply, proof } = Gateway::call(&self.0, call(request)?).await?;
         let proof_json = proof.map(|proof| proof.json()).unwrap_or_default();
-        Ok(Response::new(CallResponse { reply, refused, proof_json }))
+        let (refused, refusal_code) = (reply.is_refusal, reply.code.unwrap_or_default());
+        Ok(Response::new(CallResponse { reply: reply.bytes, refused, proof_json, refusal_code }))
     }
 
     async fn describe(&self, _: Request<DescribeRequest>) -> Result<Response<DescribeResponse>, Status> {

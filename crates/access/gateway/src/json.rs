@@ -59,8 +59,11 @@ impl IntoResponse for Error {
 }
 
 pub(crate) fn refusal(error: &Error, proof: Option<&Proof>) -> Response {
-    let (code, status, _) = error.code.forms();
+    let (code, mut status, _) = error.code.forms();
     let mut document = json!({ "code": code, "error": error.text });
+    if let Some((code, its_status)) = &error.refusal {
+        (document["refusal_code"], status) = (json!(code), *its_status);
+    }
     if let Some(proof) = proof {
         document["proof"] = json!(proof);
     }
@@ -119,10 +122,13 @@ pub(crate) fn deadline(deadline_ms: Option<u64>) -> Result<Duration, Error> {
 
 fn answer(answer: &Answer) -> Value {
     let mut document = json!({
-        "reply": str::from_utf8(&answer.reply).ok(),
-        "reply_base64": BASE64_STANDARD.encode(&answer.reply),
-        "refused": answer.refused,
+        "reply": str::from_utf8(&answer.reply.bytes).ok(),
+        "reply_base64": BASE64_STANDARD.encode(&answer.reply.bytes),
+        "refused": answer.reply.is_refusal,
     });
+    if let Some(code) = &answer.reply.code {
+        document["refusal_code"] = json!(code);
+    }
     if let Some(proof) = &answer.proof {
         document["proof"] = json!(proof);
     }

@@ -48,7 +48,7 @@ pub(crate) fn document(service: &str, Catalog { commands, mut schemas, .. }: Cat
     let paths: Value = commands.iter().map(path).collect::<Map<_, _>>().into();
     let version = Digest::of("SMRCLOUD-GATEWAY-OPENAPI", &[json!([paths, schemas]).to_string().as_bytes()]);
     let text = json!({ "type": "string" });
-    let fields = json!({ "code": text, "error": text });
+    let fields = json!({ "code": text, "error": text, "refusal_code": text });
     schemas.insert(failure, json!({ "type": "object", "required": ["code", "error"], "properties": fields }));
     json!({
         "openapi": "3.1.0",

@@ -8,6 +8,7 @@
 //! ```
 
 mod callers;
+mod clock;
 mod cors;
 mod entrance;
 mod following;

@@ -71,7 +71,7 @@ pub(crate) async fn events(
         };
         Some(match next {
             Ok(events) => (String::from_iter(events.iter().map(|it| it.text.as_str())), Some((reader, end))),
-            Err(Error { code, text }) => {
+            Err(Error { code, text, .. }) => {
                 let end = json!({ "code": code.forms().0, "error": text, "cursor": reader.cursor() });
                 (format!("event: end\ndata: {end}\n\n"), None)
             }

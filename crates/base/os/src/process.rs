@@ -25,8 +25,10 @@ pub enum State {
     Runnable,
     Sleeping,
     AwaitsDisk,
-    /// By a signal or a debugger.
+    /// By a signal.
     Stopped,
+    /// Stopped by a debugger.
+    Traced,
     /// Its parent has not collected it yet.
     Exited,
 }
@@ -59,7 +61,8 @@ impl Stat {
             state: match *fields.first()? {
                 "R" => State::Runnable,
                 "D" => State::AwaitsDisk,
-                "T" | "t" => State::Stopped,
+                "T" => State::Stopped,
+                "t" => State::Traced,
                 "Z" | "X" | "x" => State::Exited,
                 _ => State::Sleeping,
             },

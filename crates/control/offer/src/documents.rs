@@ -237,6 +237,11 @@ pub struct ClientList {
 pub struct TrialAnswer {
     /// Bytes that are no UTF-8 are replaced. The proof has the exact ones.
     pub reply: String,
+    /// Whether the program has refused the command. The reply is then `error: ` and the reason.
+    #[serde(default)]
+    pub refused: bool,
+    /// The program's own code of the refusal.
+    pub refusal_code: Option<String>,
     pub slot: u64,
     pub took_us: u64,
     /// As `smrcloud call --proof` writes it. It is a text, because it has integers of 64 bits. A service that

@@ -27,6 +27,7 @@ use smr_exec::application::{Application, Context};
 use smr_state::text::{write_quoted, write_word};
 use smr_state::{Entry, State, Table};
 use smr_wire::ClientId;
+use smr_wire::answer::of_result;
 
 use crate::usage::{Part, Usage};
 use command::Command;
@@ -155,7 +156,7 @@ impl Application for Kv {
     async fn execute(&self, _: &Context, command: &[u8]) -> Vec<u8> {
         // Parsing needs no lock, so it runs concurrently with other commands.
         match Command::parse(command, &self.limits) {
-            Ok(command) => self.apply(command).await,
+            Ok(command) => of_result(self.apply(command).await),
             Err(error) => error.reply(),
         }
     }
@@ -180,7 +181,7 @@ impl Application for Kv {
 
     fn read_at_rest(&self, command: &[u8]) -> Option<impl FnOnce(ClientId) -> Vec<u8>> {
         let Ok(Command::Get { key }) = Command::parse(command, &self.limits) else { return None };
-        Some(move |_| self.entries.get_at_rest(&key).map_or_else(none, |Text(value)| value))
+        Some(move |_| self.entries.get_at_rest(&key).map_or_else(none, |Text(value)| of_result(value)))
     }
 
     fn atomic(&self) -> bool {

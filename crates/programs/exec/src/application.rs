@@ -44,8 +44,9 @@ pub trait Application: Send + Sync + 'static {
     /// time of the slot that woke it. A wait may have a limit; see [`smr_state::Entry::wait_until`]. A
     /// command that still waits at the deadline of its client ends there, without any effect.
     ///
-    /// The application refuses malformed commands in its reply. For commands that people type, see
-    /// [`smr_state::text`].
+    /// The bytes are an [answer](smr_wire::answer): `error: ` and a reason refuses the command. So pass
+    /// stored data, and all that a caller may have chosen, through [`smr_wire::answer::of_result`]. Declared
+    /// commands do that themselves. For commands that people type, see [`smr_state::text`].
     fn execute(&self, ctx: &Context, command: &[u8]) -> impl Future<Output = Vec<u8>> + Send {
         let commands = self.commands().expect("an application must implement `execute` or `commands`");
         async move { commands.execute(self, ctx, command).await }

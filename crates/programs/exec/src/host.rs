@@ -19,6 +19,7 @@ mod queue;
 mod reads;
 pub mod release;
 mod report;
+mod room;
 mod roots;
 mod rules;
 mod shared_list;
@@ -38,7 +39,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use smr_scheduler::{Scheduler, Sink, TaskEnd, WokenBy};
 use smr_state::hosting::Stored;
-use smr_state::{Chunk, INDEXES_NEED_ATOMIC, Place, RestoreError, STREAMS_NEED_ATOMIC, State, Taken};
+use smr_state::{
+    Chunk, INDEXES_NEED_ATOMIC, Place, RestoreError, STREAMS_NEED_ATOMIC, State, Taken, TimerState,
+};
 use smr_wire::stream::{self, Answer, StreamError};
 use smr_wire::{Slot, Timestamp, delivery};
 
@@ -60,6 +63,7 @@ pub use outcome::{CommandFault, CommandOutcome, LateOutcome};
 use pending::PendingCommand;
 use queue::{Act, ExecutionQueue, Ticket};
 pub use reads::Reads;
+pub use room::BLOCK_WRITTEN_BYTES_MAX;
 pub use rules::SlotRules;
 use tentative::SlotEnd;
 use tentative::end::Ending;
@@ -96,6 +100,7 @@ impl<A: Application> Host<A> {
             return Err(BadHostConfig::Commands { commands_max, least });
         }
         let mut queue = ExecutionQueue::new(&config);
+        queue.is_atomic = application.atomic();
         queue.has_streams = application.state().is_some_and(State::has_streams);
         queue.exposed_streams = application.state().map(State::exposed_streams).unwrap_or_default();
         assert!(application.atomic() || !queue.has_streams, "{STREAMS_NEED_ATOMIC}");
@@ -220,6 +225,7 @@ impl<A: Application> Inner<A> {
             Act::Resume(how) => self.scheduler.resume(how).expect("it is suspended"),
             Act::Journals(journal) => {
                 self.timers.set_journals(journal);
+                self.atomic.iter().for_each(|atomic| atomic.count_timers());
                 // It panics after a command has leaked a guard. The end of the slot reports that.
                 let set =
                     || self.application.state().into_iter().for_each(|state| state.set_journals(journal));
@@ -414,7 +420,9 @@ async fn run<A: Application>(application: Arc<A>, begins: Option<Begun>) -> Repl
         if !watched(&activity, async { allowed.includes(&*application, &context, command) }).await {
             return Err(CommandFault::ReadsOnly);
         }
-        return Ok(atomic.execute(&*application, &context, &activity).await);
+        let reply = atomic.execute(&*application, &context, &activity).await;
+        let is_state_full = activity.obstacle() == Some(&TimerState::STATE_FULL);
+        return if is_state_full { Err(CommandFault::StateFull) } else { Ok(reply) };
     }
     let mut is_refused = false;
     let run = async {

@@ -60,7 +60,7 @@ pub mod memory {
 /// What an application consists of. It must be the same at each start.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Declaration {
-    /// 5. A host refuses a higher version. It accepts a lower one only with `keeps_fields`, or with
+    /// 6. A host refuses a higher version. It accepts a lower one only with `keeps_fields`, or with
     /// `reads_samples` if the process knows `Sample.encodes_again`.
     #[prost(uint32, tag = "1")]
     pub version: u32,
@@ -80,8 +80,8 @@ pub struct Declaration {
     #[prost(bool, tag = "7")]
     pub own_memory: bool,
     /// Whether each command is a transaction. The host then keeps each lock until the command ends, and applies
-    /// its effects only with a reply that does not begin with `error: `. It may abort a run at any operation, to
-    /// start the command again. Not with `own_memory`.
+    /// its effects only if the command neither refuses nor fails. It may abort a run at any operation, to start
+    /// the command again. Not with `own_memory`.
     #[prost(bool, tag = "8")]
     pub atomic: bool,
     /// JSON Schemas by name, as JSON text. Other schemas refer to them as `#/components/schemas/NAME`.
@@ -119,7 +119,7 @@ pub struct Command {
     /// `Start.typed_arguments`. Without them, all arguments are text, and have the lower-case names of `usage`.
     #[prost(message, repeated, tag = "4")]
     pub parameters: ::prost::alloc::vec::Vec<Parameter>,
-    /// The JSON Schema of `Step.result`, as JSON text. Empty if the command gives a `reply`, or does not say.
+    /// The JSON Schema of `Step.result`, as JSON text. Empty if the command ends otherwise, or does not say.
     #[prost(string, tag = "5")]
     pub result_schema: ::prost::alloc::string::String,
     /// Only timers and other commands may give this command. For clients, it does not exist.
@@ -196,7 +196,8 @@ pub struct Parameter {
     /// `type`, `enum`, `const`, `anyOf`, `oneOf` (as `anyOf`), `allOf`, `properties`, `required`,
     /// `additionalProperties`, `items`, `prefixItems`, `minItems`, `maxItems`, `minLength`, `maxLength`,
     /// `minimum`, `maximum`, `exclusiveMinimum` and `exclusiveMaximum`. The application checks the rest, and
-    /// refuses as the host does: "error: argument `seats\[2\].row`: " and the reason.
+    /// refuses as the host does: "error: argument `seats\[2\].row`: " and the reason. A word stays text if the
+    /// schema takes a string with the `format` `decimal`, because a JSON number would lose its scale.
     #[prost(string, tag = "2")]
     pub schema: ::prost::alloc::string::String,
 }
@@ -262,7 +263,13 @@ pub struct Container {
     #[prost(message, repeated, tag = "6")]
     pub indexes: ::prost::alloc::vec::Vec<Index>,
     /// The JSON Schema of a value of a table as it is stored, as JSON text. An import takes the types of its
-    /// columns from it. The host does not check values against it.
+    /// columns from it. The host does not check values against it. An import knows these values of `format`:
+    ///    decimal           a number as text, with its scale: "10.50"
+    ///    binary            bytes as {"base64": "..."}
+    ///    byte              bytes as Base64 text
+    ///    date              a day
+    ///    date-time         an instant, with its offset
+    ///    local-date-time   a time without a zone
     #[prost(string, optional, tag = "7")]
     pub row_schema: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -321,22 +328,26 @@ pub mod container {
 }
 /// Sorts the rows of a table by fields of their values, and then by their keys. The host maintains it.
 ///
-/// The order is false, true, numbers by their exact value, and text by its UTF-8 bytes. A row with a missing or
-/// null field is not in the index. The host refuses a command that leaves an array or an object in a field, or
-/// more than 1,024 bytes in the fields and the key of a row.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+/// The order is null, false, true, numbers by their exact value, and text by its UTF-8 bytes. An object
+/// {"base64": "..."} counts as the text with its bytes. A missing field is null, unless it has a Default. The host
+/// refuses a command that leaves an array or another object in a field, or more than 1,024 bytes in the fields and
+/// the key of a row.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Index {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// 1 to 8 JSON pointers (RFC 6901) into the stored value, such as `/customer` or `/address/city`.
     #[prost(string, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The host refuses a command at whose end two rows have equal values in all fields.
+    /// The host refuses a command at whose end two rows have equal values in all fields, none of them null.
     #[prost(bool, tag = "3")]
     pub unique: bool,
     /// Empty, or one for each field. An SDK takes them from the types of the fields.
     #[prost(enumeration = "index::Order", repeated, tag = "4")]
     pub orders: ::prost::alloc::vec::Vec<i32>,
+    /// At most one for each field and depth. A release with other ones builds the index again.
+    #[prost(message, repeated, tag = "5")]
+    pub defaults: ::prost::alloc::vec::Vec<Default>,
 }
 /// Nested message and enum types in `Index`.
 pub mod index {
@@ -384,13 +395,31 @@ pub mod index {
         }
     }
 }
+/// What the program reads in a field of an index, if a stored row lacks that field or one of its parents.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Default {
+    /// A position in Index.fields.
+    #[prost(uint32, tag = "1")]
+    pub field: u32,
+    /// How many tokens of its pointer the row has. For `/address/city`, 0 is a row without `address`, and 1 an address
+    /// without `city`.
+    #[prost(uint32, tag = "2")]
+    pub depth: u32,
+    /// The value of the field, as JSON text. Absent if the program computes it, so that it may differ between rows or
+    /// processes. The index refuses such a row, and a migration has to store the value first.
+    #[prost(string, optional, tag = "3")]
+    pub value: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether a stored null is read in the same way.
+    #[prost(bool, tag = "4")]
+    pub replaces_null: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Stream {
     /// Whether clients may read and consume it.
     #[prost(bool, tag = "1")]
     pub readable: bool,
-    /// Whether it keeps each event until it has a consumer, and all consumers have acknowledged the event. While
-    /// such events fill it, a command that appends is refused. Only if it is readable.
+    /// A stream keeps each event until all its consumers have acknowledged it. While such events fill it, a command
+    /// that appends is refused. With this, it also keeps them until it has a consumer. Only if it is readable.
     #[prost(bool, tag = "2")]
     pub until_acknowledged: bool,
     /// The most bytes of its events, at least 1,024. Without it, 16 MiB.
@@ -403,9 +432,12 @@ pub struct Stream {
     /// does not check events against it.
     #[prost(string, optional, tag = "5")]
     pub event_schema: ::core::option::Option<::prost::alloc::string::String>,
-    /// The greatest age of an event in agreed time. The host removes older ones.
+    /// The greatest age of an event in agreed time. The host removes older ones that no consumer awaits.
     #[prost(uint64, optional, tag = "6")]
     pub age_ms_max: ::core::option::Option<u64>,
+    /// Whether `bytes_max` and `age_ms_max` also remove events that a consumer awaits. Not with `until_acknowledged`.
+    #[prost(bool, tag = "7")]
+    pub drops_unacknowledged: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Turn {
@@ -530,6 +562,9 @@ pub struct Step {
     pub run: u64,
     #[prost(message, repeated, tag = "2")]
     pub operations: ::prost::alloc::vec::Vec<Operation>,
+    /// With a refusal: a code of the program's own. 1 to 64 ASCII letters, digits, `_`, `-` and `.`.
+    #[prost(string, optional, tag = "11")]
+    pub refusal_code: ::core::option::Option<::prost::alloc::string::String>,
     /// With `failure`: the name of its type, such as `ValueError`. The client gets it, so it must be equal on all
     /// replicas.
     #[prost(string, tag = "7")]
@@ -538,7 +573,7 @@ pub struct Step {
     #[prost(bool, optional, tag = "8")]
     pub wants_earlier: ::core::option::Option<bool>,
     /// Without an end, the host answers with a Turn. The end releases all locks.
-    #[prost(oneof = "step::End", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "step::End", tags = "3, 4, 5, 6, 9, 10")]
     pub end: ::core::option::Option<step::End>,
 }
 /// Nested message and enum types in `Step`.
@@ -546,7 +581,7 @@ pub mod step {
     /// Without an end, the host answers with a Turn. The end releases all locks.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum End {
-        /// By convention `ok`, a value, or `error: ` and a reason.
+        /// `ok` for a command without a result, or a refusal: `error: ` and the reason. Never data of the program.
         #[prost(bytes, tag = "3")]
         Reply(::prost::alloc::vec::Vec<u8>),
         /// An exception or panic, for the replica's log. The client gets a fault. Earlier writes stay, unless the
@@ -558,6 +593,12 @@ pub mod step {
         Result(::prost::alloc::string::String),
         #[prost(message, tag = "6")]
         Converted(super::Converted),
+        /// A result that is text. A caller with named arguments gets it as a JSON string.
+        #[prost(string, tag = "9")]
+        Text(::prost::alloc::string::String),
+        /// A result that is bytes. A caller with named arguments gets {"base64": "..."}.
+        #[prost(bytes, tag = "10")]
+        Data(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -694,7 +735,9 @@ pub struct KeyRange {
     #[prost(bytes = "vec", optional, tag = "2")]
     pub end: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
-/// The rows that meet all of these conditions. A value is JSON text, in the form that its field has in a row.
+/// The rows that meet all of these conditions. A value is JSON text, in the form that its field has in a row. Only
+/// `equal` takes `null`. Each other condition leaves out the rows whose next field is null, so a range without
+/// bounds has the `start` `false`, which is the least other value.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexRange {
     /// A position in Container.indexes.
@@ -1124,14 +1167,18 @@ pub mod call_request {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CallResponse {
+    /// The result. For a refusal, "error: " and the reason.
     #[prost(bytes = "vec", tag = "1")]
     pub reply: ::prost::alloc::vec::Vec<u8>,
-    /// Whether the reply begins with "error: ", by which applications refuse a command.
+    /// Whether the application has refused the command. A result may begin with "error: " too, so only this tells.
     #[prost(bool, tag = "2")]
     pub refused: bool,
     /// If asked for: the document that examples/verify_reply.py and the SDKs verify.
     #[prost(string, tag = "3")]
     pub proof_json: ::prost::alloc::string::String,
+    /// The program's own code of the refusal, if it gave one.
+    #[prost(string, tag = "4")]
+    pub refusal_code: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRequest {}

@@ -9,8 +9,8 @@ use smr_wire::client::ERROR_PREFIX;
 
 use crate::catalog::Exposed;
 use crate::declaration::{Builds, Declaration, Others};
-use crate::form::{Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
-use crate::json::Json;
+use crate::form::{ARGUMENTS_EXCEED, Form, NO_SUCH_VERB, WRONG_ARGUMENTS};
+use crate::json::{Json, exceeded_limit};
 use crate::rules::Rules;
 use crate::schema::Schemas;
 use crate::verb::{Arguments, Read, Verb};
@@ -258,7 +258,8 @@ fn texts(mut words: Words<'_>) -> Result<Vec<String>, String> {
 fn fields(object: &[u8]) -> Result<BTreeMap<String, Json>, String> {
     match Json::parse(object) {
         Ok(Json::Object(fields)) => Ok(fields),
-        _ => Err(WRONG_ARGUMENTS.to_owned()),
+        _ => Err(exceeded_limit(object)
+            .map_or_else(|| WRONG_ARGUMENTS.to_owned(), |limit| format!("{ARGUMENTS_EXCEED}: {limit}"))),
     }
 }
 

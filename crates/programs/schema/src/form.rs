@@ -10,7 +10,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use smr_exec::declared::MARK;
-use smr_wire::client::is_error;
+use smr_wire::answer::of_result;
 
 use crate::json::Json;
 
@@ -25,6 +25,9 @@ pub const WRONG_ARGUMENT: &str = "argument `";
 
 /// The beginning of the reason for which the named arguments are refused as a whole.
 pub const WRONG_ARGUMENTS: &str = "the arguments are no JSON object";
+
+/// The beginning of the reason for which they are refused if they are too deep, or their numbers too long.
+pub const ARGUMENTS_EXCEED: &str = "the arguments exceed a limit";
 
 /// The marked command that calls `verb` with an `object` of named arguments.
 #[must_use]
@@ -47,28 +50,38 @@ pub enum Form {
 }
 
 impl Form {
-    /// What the caller gets if the handler answers with bytes, and not with a value.
+    /// The answer of a handler whose result is text.
     #[must_use]
-    pub fn reply(self, reply: Vec<u8>) -> Vec<u8> {
-        if self == Form::Words || is_error(&reply) {
-            return reply;
+    pub fn text(self, text: String) -> Vec<u8> {
+        match self {
+            Form::Words => of_result(text.into_bytes()),
+            Form::Named => Json::String(text).to_string().into_bytes(),
         }
-        let value = String::from_utf8(reply).map(Json::String).unwrap_or_else(|other| {
-            Json::object([("base64", Json::String(BASE64_STANDARD.encode(other.as_bytes())))])
-        });
-        value.to_string().into_bytes()
+    }
+
+    /// The answer of a handler whose result is bytes.
+    #[must_use]
+    pub fn bytes(self, bytes: Vec<u8>) -> Vec<u8> {
+        match self {
+            Form::Words => of_result(bytes),
+            Form::Named => format!(r#"{{"base64":"{}"}}"#, BASE64_STANDARD.encode(bytes)).into_bytes(),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use smr_wire::answer::decode;
+
     use super::*;
 
     #[test]
-    fn the_reply_to_the_named_form_is_json_or_a_refusal() {
-        assert_eq!(Form::Named.reply(b"a \"b\"\n".to_vec()), br#""a \"b\"\n""#);
-        assert_eq!(Form::Named.reply(vec![0, 255]), br#"{"base64":"AP8="}"#);
-        assert_eq!(Form::Named.reply(b"error: no".to_vec()), b"error: no");
-        assert_eq!(Form::Words.reply(vec![0, 255]), [0, 255]);
+    fn the_form_of_a_result_depends_on_its_type_and_never_on_its_content() {
+        assert_eq!(Form::Named.text("error: no".into()), br#""error: no""#);
+        assert_eq!(Form::Named.bytes(b"ok".into()), br#"{"base64":"b2s="}"#);
+        for answer in [Form::Words.text("error: no".into()), Form::Words.bytes(b"error: no".into())] {
+            let answer = decode(answer);
+            assert_eq!((&answer.bytes[..], answer.is_refusal), (&b"error: no"[..], false));
+        }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn page(verb: &Verb, schemas: &Schemas, builds: Builds) -> String {
     lines.join("\n")
 }
 
-fn argument(Input { argument, schema, types }: &Input, schemas: &Schemas) -> String {
+fn argument(Input { argument, schema, types, .. }: &Input, schemas: &Schemas) -> String {
     let kind = if *types == Types::ALL { "any value".to_owned() } else { types.to_string() };
     let summary = schema.get("description").and_then(Json::text).and_then(|text| text.lines().next());
     let summary = summary.map(|text| format!("  # {text}")).unwrap_or_default();

@@ -7,11 +7,12 @@ mod value;
 use std::io::{self, Write};
 
 use serde::Serialize;
-use serde::de::Error as _;
+use serde::de::{Error as _, IgnoredAny};
 use serde_json::ser::{CompactFormatter, Formatter};
 use serde_json::{Error, Serializer, Value};
 use smr_state::VALUE_BYTES_MAX;
 
+use crate::limits::{JSON_DEPTH_MAX, NUMBER_DIGITS_MAX};
 pub(crate) use number::compare;
 pub use value::Json;
 
@@ -28,6 +29,33 @@ pub fn canonical(text: &[u8]) -> Result<Vec<u8>, Error> {
     }
     let (indexed, exact) = Exact::extract(text, &mut NumberBytes::default())?;
     rewrite(&indexed, exact)
+}
+
+/// The limit that a text exceeds, if it does. The words are replies, so none is a library's.
+pub(crate) fn exceeded_limit(text: &[u8]) -> Option<String> {
+    let (mut depth, mut bytes) = (0_usize, NumberBytes::default());
+    for token in tokens(text) {
+        match token {
+            b"{" | b"[" => depth += 1,
+            b"}" | b"]" => depth = depth.saturating_sub(1),
+            _ if is_number(token) => match number::canonical(token) {
+                Ok(number) => bytes.0 += number.len(),
+                Err(_) if serde_json::from_slice::<IgnoredAny>(token).is_err() => return None,
+                Err(_) => {
+                    return Some(format!(
+                        "a number has at most {NUMBER_DIGITS_MAX} digits without an exponent"
+                    ));
+                }
+            },
+            _ => {}
+        }
+        if depth > JSON_DEPTH_MAX {
+            return Some(format!("they have at most {JSON_DEPTH_MAX} levels"));
+        } else if bytes.exceed_limit() {
+            return Some(format!("their numbers take at most {VALUE_BYTES_MAX} bytes"));
+        }
+    }
+    None
 }
 
 fn rewrite(text: &[u8], numbers: impl Formatter) -> Result<Vec<u8>, Error> {
@@ -139,6 +167,21 @@ mod tests {
         let exact =
             r#"{"1.0":[true,"\"1e1",-100000000000000000000,1.000000000000000001],"2.0\\":98765432109876.54}"#;
         assert_eq!(stored(text).unwrap(), exact);
+    }
+
+    #[test]
+    fn a_text_beyond_a_limit_is_told_from_a_malformed_one() {
+        let nested = |levels| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
+        assert!(Json::parse(nested(JSON_DEPTH_MAX).as_bytes()).is_ok());
+        for (text, limit) in [
+            (nested(JSON_DEPTH_MAX + 1), "levels"),
+            ("9".repeat(5000), "digits"),
+            ("1e99999".into(), "digits"),
+        ] {
+            assert!(Json::parse(text.as_bytes()).is_err());
+            assert!(exceeded_limit(text.as_bytes()).is_some_and(|it| it.contains(limit)), "{limit}");
+        }
+        assert_eq!([&b"[1e]"[..], b"{", b"\"[[[\""].map(exceeded_limit), [None, None, None]);
     }
 
     #[test]

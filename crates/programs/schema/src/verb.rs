@@ -25,6 +25,8 @@ pub(crate) struct Input {
     /// Of one item, if the argument repeats.
     pub(crate) schema: Json,
     pub(crate) types: Types,
+    /// Whether it takes a decimal as text.
+    is_decimal: bool,
 }
 
 /// A word of a usage after the verb.
@@ -220,11 +222,12 @@ impl Input {
     fn new(argument: Argument, parameter: Option<&Parameter>, schemas: &Schemas) -> Result<Input, String> {
         let Some(Parameter { name, schema }) = parameter else {
             let schema = Json::object([("type", Json::String("string".to_owned()))]);
-            return Ok(Input { argument, schema, types: Types::TEXT });
+            return Ok(Input { argument, schema, types: Types::TEXT, is_decimal: false });
         };
         let schema = schemas.read(schema).map_err(|why| format!("the schema of `{name}` {why}"))?;
         let types = Check::new(schemas).types(&schema);
-        Ok(Input { argument: Argument { name: name.clone(), ..argument }, schema, types })
+        let is_decimal = types.include(&Json::String(String::new())) && schemas.is_decimal(&schema);
+        Ok(Input { argument: Argument { name: name.clone(), ..argument }, schema, types, is_decimal })
     }
 
     /// The value of a word: JSON, unless the parameter takes only text, or only the text fits.
@@ -240,11 +243,14 @@ impl Input {
         if numbers.exceed_limit() {
             return Err(Reason::TooComplex.into());
         }
+        // A number would lose its scale.
+        let is_scaled = self.is_decimal && matches!(parsed, Some(Json::Number(_)));
         let looks_like_json = word.starts_with(['{', '[']);
         let text = Json::String(word);
         let mut fitting = |value| check.value(&self.schema, &value).map(|()| value);
         match parsed.map(&mut fitting) {
             Some(Err(wrong)) if self.types.include(&text) => fitting(text).map_err(|other| wrong.or(other)),
+            Some(Ok(number)) if is_scaled => Ok(fitting(text).unwrap_or(number)),
             Some(checked) => checked,
             None if looks_like_json && !self.types.include(&text) => Err(Reason::Malformed.into()),
             None => fitting(text),

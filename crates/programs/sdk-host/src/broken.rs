@@ -2,6 +2,7 @@
 
 use smr_exec::{TimerError, Unavailable};
 use smr_state::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use smr_wire::answer::CODE_BYTES_MAX;
 use smr_wire::stream::EVENT_BYTES_MAX;
 
 use crate::limits::{OPERATIONS_MAX, READ_BYTES_MAX};
@@ -17,6 +18,8 @@ pub(crate) enum Broken {
     Query(String),
     #[error("its result is not valid JSON: {0}")]
     Result(String),
+    #[error("only a refusal has a code, of 1 to {CODE_BYTES_MAX} ASCII letters, digits, `_`, `-` and `.`")]
+    Code,
     #[error("it asked for an operation that the container does not have, or that this host does not know")]
     Unknown,
     #[error("it locked `{0}` while it held a lock of it; lock several keys in one call")]

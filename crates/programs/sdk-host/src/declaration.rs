@@ -88,6 +88,7 @@ pub(crate) fn stream_options(declared: &Container) -> StreamOptions {
     let options =
         declared.age_ms_max.map(Duration::from_millis).into_iter().fold(options, StreamOptions::age_max);
     let options = if declared.readable || declared.allow.is_some() { options.readable() } else { options };
+    let options = if declared.drops_unacknowledged { options.drops_unacknowledged() } else { options };
     if declared.until_acknowledged { options.until_acknowledged() } else { options }
 }
 

@@ -11,6 +11,16 @@ pub const OPERATIONS_MAX: usize = 1 << 16;
 /// process. All replicas must have the same value.
 pub const READ_BYTES_MAX: usize = 64 << 20;
 
+/// An atomic command that reads more than this needs a place.
+pub const SMALL_READ_BYTES: usize = 256 << 10;
+
+/// The number of places of each size, and the bytes that a command may read in one. All replicas must have
+/// the same values.
+pub const READ_PLACES: [(u8, usize); 2] = [(8, 4 << 20), (2, READ_BYTES_MAX)];
+
+/// A process that has work and is stopped by a signal is replaced after this time.
+pub const STOPPED_MAX: Duration = Duration::from_secs(1);
+
 /// Largest number of a counter. JavaScript has no exact numbers above it.
 pub const COUNT_MAX: u64 = (1 << 53) - 1;
 

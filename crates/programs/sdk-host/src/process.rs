@@ -14,6 +14,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use std::{fmt, io};
 
+use smr_os::process::{Stat, State, family};
 use smr_proto::v1::{FromApplication, FromHost};
 use smr_schema::Builds;
 use tokio::process::Command;
@@ -112,6 +113,11 @@ impl Process {
 
     pub(crate) fn id(&self) -> u32 {
         self.group.id()
+    }
+
+    /// Whether a signal has stopped it, or a process that it has started. A debugger does not count.
+    pub(crate) fn is_stopped(&self) -> bool {
+        family(self.id()).into_iter().filter_map(Stat::of_thread).any(|stat| stat.state == State::Stopped)
     }
 
     /// If the stream has ended, [`Process::receive`] reports that.

@@ -14,7 +14,9 @@ use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Nothing, Start, Step, from_host, start};
 use smr_schema::form::Form;
 use smr_schema::{Arguments, Builds, Call, Handler, json};
+use smr_state::hosting::Transaction;
 use smr_state::{Place, RestoreError, State, import};
+use smr_wire::answer;
 use smr_wire::client::{ERROR_PREFIX, is_error};
 use tokio::time::Instant;
 
@@ -93,7 +95,7 @@ impl Relay {
                 Ok(Break(reply)) => return Ok(Ok(reply)),
                 Err(broken) => return Ok(Err(broken)),
             }
-            let now = Instant::now();
+            let now = Instant::now() - run.waited();
             if now > *ends.get_or_insert_with(|| now + READ_LIMITS_MAX * self.pool.read_limit()) {
                 return Err(Abandoned::Lingers);
             }
@@ -237,12 +239,27 @@ async fn take_step(
     form: Form,
 ) -> Result<ControlFlow<Vec<u8>, Turn>, Broken> {
     let (wants_earlier, mut earlier) = (step.wants_earlier(), Vec::new());
+    if let Some(transaction) = Transaction::current() {
+        transaction.expect_writes(step.operations.iter().map(written_bytes).sum()).await;
+    }
     for operation in step.operations {
         earlier.extend(result.replace(run.perform(operation).await?).filter(|_| wants_earlier));
     }
     match step.end {
         None => Ok(Continue(Turn::Result(v1::Result { earlier, ..result.ok_or(Broken::Unknown)? }))),
-        Some(End::Reply(reply)) => Ok(Break(form.reply(reply))),
+        Some(End::Reply(reply)) => match (reply.strip_prefix(ERROR_PREFIX), step.refusal_code) {
+            (Some(reason), Some(code)) if answer::is_code(&code) => {
+                Ok(Break(answer::of_refusal(&String::from_utf8_lossy(reason), Some(&code))))
+            }
+            (_, Some(_)) => Err(Broken::Code),
+            (Some(_), None) => Ok(Break(reply)),
+            (None, None) => Ok(Break(match String::from_utf8(reply) {
+                Ok(text) => form.text(text),
+                Err(other) => form.bytes(other.into_bytes()),
+            })),
+        },
+        Some(End::Text(text)) => Ok(Break(form.text(text))),
+        Some(End::Data(bytes)) => Ok(Break(form.bytes(bytes))),
         Some(End::Result(value)) => {
             let stored = json::canonical(value.as_bytes());
             stored.map(Break).map_err(|error| Broken::Result(error.to_string()))
@@ -250,6 +267,11 @@ async fn take_step(
         Some(End::Failure(traceback)) => Err(Broken::Failed { traceback, exception: step.failure_type }),
         Some(End::Converted(_)) => Err(Broken::Unknown),
     }
+}
+
+fn written_bytes(operation: &v1::Operation) -> u64 {
+    let Some(v1::operation::Operation::Write(entry)) = &operation.operation else { return 0 };
+    (entry.key.len() + entry.value().len()) as u64
 }
 
 fn reason(outcome: Outcome) -> String {

@@ -1,9 +1,11 @@
 //! Carries out the operations of one command, as a task of the deterministic scheduler.
 
 mod query;
+mod read_bytes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::time::Duration;
 
 use smr_exec::{Context, Origin};
 use smr_proto::v1::container::Kind;
@@ -18,10 +20,11 @@ use smr_state::{
 use smr_wire::Timestamp;
 use smr_wire::stream::EVENT_BYTES_MAX;
 
+use self::read_bytes::{ENTRY_BYTES, ReadBytes};
 use crate::broken::Broken;
 use crate::declaration::indexes;
 use crate::declaration::{Declared, stream_options};
-use crate::limits::{COUNT_MAX, OPERATIONS_MAX, READ_BYTES_MAX};
+use crate::limits::{COUNT_MAX, OPERATIONS_MAX};
 
 type Bytes = Vec<u8>;
 
@@ -124,14 +127,33 @@ impl<'a> Run<'a> {
 
     pub(crate) fn writing(containers: &'a [Container], declared: &'a Declared, ctx: &'a Context) -> Run<'a> {
         let held = BTreeMap::new();
-        Run { containers, declared, ctx, reads_only: false, held, operations: 0, read: ReadBytes(0) }
+        Run { containers, declared, ctx, reads_only: false, held, operations: 0, read: ReadBytes::new() }
     }
 
-    pub(crate) async fn perform(&mut self, operation: v1::Operation) -> Result<v1::Result, Broken> {
+    pub(crate) async fn perform(&mut self, mut operation: v1::Operation) -> Result<v1::Result, Broken> {
         self.operations += 1;
         if self.operations > OPERATIONS_MAX {
             return Err(Broken::TooManyOperations);
         }
+        let before = self.read.bytes;
+        loop {
+            let again = reads(&operation).then(|| operation.clone());
+            match (self.attempt(operation).await, again) {
+                (Err(Broken::ReadTooMuch), Some(again)) => operation = again,
+                (result, _) => return result,
+            }
+            self.read.bytes = before;
+            // Boxed, so that the tasks of other commands do not carry its future.
+            Box::pin(self.read.widen(self.ctx)).await?;
+        }
+    }
+
+    /// The time for which it has waited for other reads.
+    pub(crate) fn waited(&self) -> Duration {
+        self.read.waited
+    }
+
+    async fn attempt(&mut self, operation: v1::Operation) -> Result<v1::Result, Broken> {
         let container = self.containers.get(operation.container as usize);
         let operation = operation.operation.ok_or(Broken::Unknown)?;
         let changes = matches!(operation, Operation::Write(_) | Operation::Append(_) | Operation::Spawn(_) | Operation::Count(..=-1 | 1..) | Operation::SetTimer(_) | Operation::CancelTimer(_));
@@ -196,9 +218,9 @@ impl<'a> Run<'a> {
             return Err(Broken::Keys);
         }
         let locked = of.table.lock_many(keys).await;
-        let entries = self.read.all(keys.iter().map(|key| (Vec::new(), locked.get(key))));
+        let entries = self.read.all(keys.iter().map(|key| (Vec::new(), locked.get(key))))?;
         self.held.insert(of.name(), Held::Keys(locked));
-        entries
+        Ok(entries)
     }
 
     async fn read(&mut self, of: &Entries, key: &[u8]) -> Result<Vec<Entry>, Broken> {
@@ -291,6 +313,12 @@ impl<'a> Run<'a> {
     }
 }
 
+/// Whether the operation returns entries or timers, and changes nothing.
+fn reads(operation: &v1::Operation) -> bool {
+    use Operation::{ListTimers, Lock, Query, Read, Scan, ScanBack};
+    matches!(operation.operation, Some(Lock(_) | Read(_) | Scan(_) | ScanBack(_) | ListTimers(_) | Query(_)))
+}
+
 /// The form in which a stream stores `value`.
 fn event(value: &[u8]) -> Result<Bytes, Broken> {
     let value = json::canonical(value).map_err(|error| Broken::Json(error.to_string()))?;
@@ -322,12 +350,6 @@ enum Direction {
     Backward,
 }
 
-/// What a run has read so far.
-struct ReadBytes(usize);
-
-/// What an entry counts beside its key and value. It is fixed, since all replicas must count alike.
-const ENTRY_BYTES: usize = 48;
-
 impl ReadBytes {
     fn all(
         &mut self,
@@ -351,11 +373,5 @@ impl ReadBytes {
             Direction::Forward => self.all(entries.take(at_most(limit))),
             Direction::Backward => self.all(entries.rev().take(at_most(limit))),
         }
-    }
-
-    /// Counts an entry of this many bytes.
-    fn add(&mut self, bytes: usize) -> Result<(), Broken> {
-        self.0 += ENTRY_BYTES + bytes;
-        if self.0 <= READ_BYTES_MAX { Ok(()) } else { Err(Broken::ReadTooMuch) }
     }
 }

@@ -87,7 +87,8 @@ impl Shared {
 
     /// The result is equal on all replicas only while the caller holds the lock of commits.
     pub fn with<R>(&self, work: impl FnOnce(&mut Log<'_>) -> R) -> R {
-        self.table.at(0).tree.unordered(|tree| work(&mut Log::new(tree, self.options)))
+        let options = StreamOptions { is_readable: self.is_readable(), ..self.options };
+        self.table.at(0).tree.unordered(|tree| work(&mut Log::new(tree, options)))
     }
 
     /// Answers a client at the agreed time `now`, with about `room` bytes at most.
@@ -95,6 +96,7 @@ impl Shared {
         self.with(|log| match verb {
             Verb::Read(start) => log.read(start, room).map(Answer::Page),
             Verb::Consumers => Ok(Answer::Consumers(log.statuses(self.name()))),
+            Verb::Trim => Ok(Answer::Trimmed(log.trim_acknowledged())),
             Verb::Consumer(name, verb) => log.consume_tracked(&name, verb, now, room),
         })
     }
@@ -116,7 +118,8 @@ impl Shared {
 #[must_use]
 pub struct StreamOptions {
     is_readable: bool,
-    awaits_consumers: bool,
+    awaits_first_consumer: bool,
+    drops_unacknowledged: bool,
     bytes_max: u64,
     age_max: Option<Duration>,
 }
@@ -124,18 +127,29 @@ pub struct StreamOptions {
 impl StreamOptions {
     /// A private stream that keeps its last 16 MiB.
     pub const fn new() -> StreamOptions {
-        StreamOptions { is_readable: false, awaits_consumers: false, bytes_max: 16 << 20, age_max: None }
+        StreamOptions {
+            is_readable: false,
+            awaits_first_consumer: false,
+            drops_unacknowledged: false,
+            bytes_max: 16 << 20,
+            age_max: None,
+        }
     }
 
-    /// All clients of the service may read it. Those that may write may also consume it.
+    /// All clients of the service may read it. Those that may write may also consume it. It keeps each event
+    /// until all its consumers have acknowledged it. If such events fill it, commands that append are refused.
     pub const fn readable(self) -> StreamOptions {
         StreamOptions { is_readable: true, ..self }
     }
 
-    /// It keeps each event until it has a consumer, and all consumers have acknowledged the event. If these
-    /// events fill it, commands that append are refused.
+    /// It also keeps all events until it has a consumer.
     pub const fn until_acknowledged(self) -> StreamOptions {
-        StreamOptions { awaits_consumers: true, ..self }
+        StreamOptions { awaits_first_consumer: true, ..self }
+    }
+
+    /// Its limits also drop the events that a consumer awaits, and its age those that were set aside.
+    pub const fn drops_unacknowledged(self) -> StreamOptions {
+        StreamOptions { drops_unacknowledged: true, ..self }
     }
 
     /// The most bytes of its events, each with about 100 of its own. The oldest ones make room.
@@ -143,8 +157,7 @@ impl StreamOptions {
         StreamOptions { bytes_max, ..self }
     }
 
-    /// It drops each event at this age, at least a second, with the copies that consumers have set aside.
-    /// [`StreamOptions::until_acknowledged`] comes first: such a stream drops only acknowledged events.
+    /// It drops each event at this age, at least a second, unless a consumer awaits it.
     pub const fn age_max(self, age_max: Duration) -> StreamOptions {
         StreamOptions { age_max: Some(age_max), ..self }
     }
@@ -154,7 +167,10 @@ impl StreamOptions {
     pub fn check(self) -> Result<(), &'static str> {
         match self {
             StreamOptions { bytes_max: ..1024, .. } => Err("a stream keeps at least 1024 bytes"),
-            StreamOptions { awaits_consumers: true, is_readable: false, .. } => {
+            StreamOptions { awaits_first_consumer: true, drops_unacknowledged: true, .. } => {
+                Err("a stream cannot both wait for consumers and drop their events")
+            }
+            StreamOptions { awaits_first_consumer: true, is_readable: false, .. } => {
                 Err("a stream that waits for consumers has to be readable")
             }
             StreamOptions { age_max: Some(age), .. } if age < Duration::from_millis(expiry::STEP_MS) => {

@@ -20,7 +20,7 @@ pub use self::query::{Index, Query};
 pub(super) use self::versions::Detached;
 pub use self::versions::IndexBuilds;
 pub use self::versions::IndexReport;
-use crate::index_definition::{Fields, IndexDefinition, JsonRange, Reason, json};
+use crate::index_definition::{Encoded, Fields, IndexDefinition, JsonRange, Reason, json};
 use crate::key::{Key, pair};
 use crate::stripes::{Indexed, Stripes};
 use crate::{State, Table, Value};
@@ -30,8 +30,8 @@ pub const INDEXES_NEED_ATOMIC: &str = "only an atomic application can have index
 
 impl State {
     /// Adds an index, which sorts the rows of `table` by the result of `fields`, and then by their keys. It
-    /// leaves out the rows for which that is `None`. The application must be
-    /// atomic.
+    /// leaves out the rows for which that is `None`. To find rows by an optional field, return
+    /// `Some(option)`, or a pair with the option. The application must be atomic.
     ///
     /// `fields` must depend on its arguments alone. A release builds an index with a new name, and drops one
     /// that it does not declare. **A changed function needs a new name.**
@@ -59,7 +59,8 @@ impl State {
         self.add_index(table, IndexDefinition::new(&table.stripes().name, name), typed(fields))
     }
 
-    /// Like [`State::index`]. A command is refused if two rows have equal fields at its end.
+    /// Like [`State::index`]. A command is refused if two rows have equal fields at its end, unless these
+    /// contain `None`.
     ///
     /// # Panics
     /// As [`State::index`].
@@ -98,7 +99,8 @@ impl State {
         let fits = |key: &[u8], value: &[u8]| IndexDefinition::row_key(key, value).is_some();
         let entries = Arc::new(Stripes::new(&definition.container(), 1, fits));
         self.add(&entries);
-        let index = Arc::new(Indexed { definition, entries, fields });
+        let index =
+            Arc::new(Indexed { cursor_name: definition.without_defaults(), definition, entries, fields });
         self.indexes.push(Arc::clone(&index));
         // The order of locks and refusals must not depend on that of the declarations.
         self.indexes.sort_by(|one, other| one.entries.name.cmp(&other.entries.name));
@@ -119,7 +121,10 @@ fn typed<F: Key, K: Key, V: Value>(fields: impl Fn(K, V) -> Option<F> + Send + S
     Box::new(move |key, value| {
         let (key, value) = K::from_key_bytes(key).zip(borsh::from_slice(value).ok()).ok_or(Reason::Types)?;
         // A build has to name the row.
-        let encode = || fields(key, value).map(|fields| pair(&fields.key_bytes(), &[]));
+        let encode = || {
+            fields(key, value)
+                .map(|it| Encoded { bytes: pair(&it.key_bytes(), &[]), has_null: it.has_none() })
+        };
         catch_unwind(AssertUnwindSafe(encode)).map_err(|_| Reason::Panicked)
     })
 }

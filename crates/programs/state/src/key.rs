@@ -12,10 +12,19 @@ pub trait KeyBytes {
 
     /// The encoding of the key. Encodings must be unique, and their byte order must be the order of the keys.
     fn key_bytes(&self) -> Cow<'_, [u8]>;
+
+    /// Whether it is or contains `None`. Such fields are never duplicates in a unique index.
+    fn has_none(&self) -> bool {
+        false
+    }
 }
 
 /// A type that can be the key of a [`super::Table`].
 pub trait Key: KeyBytes<Of = Self> + Sized + Send + Sync + 'static {
+    /// The least encoding of a key that does not begin with `None`.
+    #[doc(hidden)]
+    const AFTER_NONE: &'static [u8] = &[];
+
     /// Decodes a key. `None` if the bytes are not an encoding.
     fn from_key_bytes(bytes: &[u8]) -> Option<Self>;
 }
@@ -115,6 +124,29 @@ impl Key for () {
     }
 }
 
+/// Begins the encoding of `Some`. That of `None` is empty, so it sorts first.
+const SOME: &[u8] = &[1];
+
+impl<Q: KeyBytes> KeyBytes for Option<Q> {
+    type Of = Option<Q::Of>;
+
+    fn key_bytes(&self) -> Cow<'_, [u8]> {
+        self.as_ref().map(|key| [SOME, &key.key_bytes()].concat()).unwrap_or_default().into()
+    }
+
+    fn has_none(&self) -> bool {
+        self.as_ref().is_none_or(Q::has_none)
+    }
+}
+
+impl<K: Key> Key for Option<K> {
+    const AFTER_NONE: &'static [u8] = SOME;
+
+    fn from_key_bytes(bytes: &[u8]) -> Option<Option<K>> {
+        if bytes.is_empty() { Some(None) } else { K::from_key_bytes(bytes.strip_prefix(SOME)?).map(Some) }
+    }
+}
+
 macro_rules! whole_numbers {
     ($($number:ty, $lowest:expr;)*) => {$(
         impl KeyBytes for $number {
@@ -150,6 +182,10 @@ impl<A: KeyBytes, B: KeyBytes> KeyBytes for (A, B) {
     fn key_bytes(&self) -> Cow<'_, [u8]> {
         Cow::Owned(pair(&self.0.key_bytes(), &self.1.key_bytes()))
     }
+
+    fn has_none(&self) -> bool {
+        self.0.has_none() || self.1.has_none()
+    }
 }
 
 pub(super) fn pair(first: &[u8], second: &[u8]) -> Vec<u8> {
@@ -169,6 +205,8 @@ pub(super) fn escaped(first: &[u8], more: usize) -> Vec<u8> {
 }
 
 impl<A: Key, B: Key> Key for (A, B) {
+    const AFTER_NONE: &'static [u8] = A::AFTER_NONE;
+
     fn from_key_bytes(bytes: &[u8]) -> Option<(A, B)> {
         let (mut first, mut rest) = (Vec::new(), bytes);
         loop {

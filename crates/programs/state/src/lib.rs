@@ -94,7 +94,7 @@ pub use events::{StreamOptions, is_event_key, stream_entry};
 pub use imports::is_of_import;
 pub use index::{INDEXES_NEED_ATOMIC, Index, IndexReport, Query};
 pub use index_definition::{
-    INDEX_KEY_BYTES_MAX, IndexDefinition, IndexError, JsonField, JsonRange, TextOrder, is_index,
+    FieldDefault, INDEX_KEY_BYTES_MAX, IndexDefinition, IndexError, JsonField, JsonRange, TextOrder, is_index,
 };
 pub use key::{Key, KeyBytes, Prefix};
 pub use many::Many;

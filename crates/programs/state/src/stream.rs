@@ -32,7 +32,7 @@ pub struct Stream<T: ?Sized> {
 impl<T: Serialize + ?Sized> Stream<T> {
     /// Appends an event when the command commits. It gets its number then.
     ///
-    /// If the stream is [full](StreamOptions::until_acknowledged), the command is refused and has no effect.
+    /// If the stream is [full](StreamOptions::readable), the command is refused and has no effect.
     ///
     /// # Panics
     /// If the event has no form in JSON, or a longer one than [`EVENT_BYTES_MAX`]. The panic ends the command

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use smr_scheduler::{Condvar, Mutex, MutexGuard};
 
-pub(super) use self::indexed::{IndexEntry, Indexed, rows_with, split};
+pub(super) use self::indexed::{IndexEntry, Indexed, exclusive_fields, rows_with, split};
 use crate::chunk::RestoreError;
 use crate::journal::Journal;
 use crate::page::{Fits, Page, Stamp};

@@ -43,6 +43,9 @@ const COPIED_MAX: usize = 16;
 /// Stands for a table in the key locks of timers' names. It is no UTF-8, so no table has this name.
 const TIMER_NAMES: &[u8] = &[0xfd];
 
+/// The same for the places of commands that read much.
+const PLACES: &[u8] = &[0xfc];
+
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Transaction>>> = const { RefCell::new(None) };
 }
@@ -72,6 +75,9 @@ struct Progress {
     timers: Option<Arc<TimerChanges>>,
     interrupt: Option<Interrupt>,
     has_queried: bool,
+    /// Of all its writes, also the replaced ones.
+    written_bytes: u64,
+    written_bytes_max: Option<u64>,
 }
 
 /// What a command has done to one table.
@@ -114,6 +120,8 @@ pub enum Interrupt {
     Undone,
     /// It waits until a command notifies this [`lock_key`], or until this time.
     Waits(Vec<u8>, Option<Timestamp>),
+    /// It writes at least so many bytes, which exceeds its [limit](Transaction::limit_writes).
+    NeedsRoom(u64),
 }
 
 /// All effects of an attempt.
@@ -215,6 +223,26 @@ impl Transaction {
         self.commits.clone()
     }
 
+    /// Ends the attempt as soon as it has written more.
+    pub fn limit_writes(&self, bytes_max: u64) {
+        self.progress().written_bytes_max = Some(bytes_max);
+    }
+
+    /// Returns only if further writes of so many `bytes` keep the [limit](Transaction::limit_writes).
+    pub async fn expect_writes(&self, bytes: u64) {
+        if self.progress().exceeds_limit(bytes) {
+            pending::<()>().await;
+        }
+    }
+
+    /// Waits until no other command has this place, and keeps it until the command ends.
+    pub async fn take_place(&self, place: &[u8]) {
+        let request = KeyRequest::new(vec![Span::Key(key_in(PLACES, place))], Access::Write);
+        if smr_scheduler::lock_keys(request).await.is_err() {
+            self.interrupt(Interrupt::Undone).await;
+        }
+    }
+
     /// Starts another command at the commit.
     #[inline]
     pub fn start(&self, further: Further) {
@@ -302,7 +330,13 @@ impl Transaction {
     /// # Panics
     /// If the value cannot be stored, unless the command panics already.
     pub(super) fn write<V: Value>(&self, table: &Arc<Stripes>, key: &[u8], value: Option<&V>) {
-        match value.map(borsh::to_vec).transpose() {
+        let value = value.map(borsh::to_vec).transpose();
+        if let Ok(value) = &value {
+            let mut progress = self.progress();
+            progress.written_bytes += Load::of(key, value.as_deref()).bytes;
+            progress.exceeds_limit(0);
+        }
+        match value {
             Ok(value) if value.as_deref().is_none_or(fits) => self.using(table, |used| {
                 let previous = Arc::make_mut(used.unguarded(key)).entries.insert(key.to_vec(), value);
                 if let Some(load) = &mut used.load {
@@ -419,6 +453,18 @@ impl Stripes {
 
 const GUARDED: &str = "a command used an entry while it had a guard of that entry; use the guard, or drop it";
 
+impl Progress {
+    /// Ends the attempt if its writes and `more` bytes exceed their limit.
+    fn exceeds_limit(&mut self, more: u64) -> bool {
+        let bytes = self.written_bytes + more;
+        let exceeds = self.written_bytes_max.is_some_and(|bytes_max| bytes > bytes_max);
+        if exceeds {
+            self.interrupt.get_or_insert(Interrupt::NeedsRoom(bytes));
+        }
+        exceeds
+    }
+}
+
 impl Used {
     fn new(table: &Arc<Stripes>) -> Used {
         let written = Arc::new(Written { stripes: Arc::clone(table), entries: BTreeMap::new() });
@@ -465,21 +511,28 @@ impl Effects {
         self.has_writes() || !self.further.is_empty() || !self.events.is_empty() || self.timers.is_some()
     }
 
-    /// Whether the command of a timer adds more bytes to the state than it removes. One further command takes
-    /// the place of that timer.
-    pub fn grow_state(&self) -> bool {
+    /// The bytes of its new entries, events and further commands.
+    pub fn bytes(&self) -> u64 {
+        let entries = self.written.iter().flat_map(|written| &written.entries);
+        let entries = entries.map(|(key, value)| Load::of(key, value.as_deref()).bytes);
+        let events = self.events.iter().flat_map(|events| &events.values).map(|value| value.len() as u64);
+        entries.chain(events).chain(self.commands()).sum()
+    }
+
+    /// The bytes of its timers and spawned commands, one by one.
+    pub fn commands(&self) -> impl Iterator<Item = u64> {
         let named = self.timers.iter().flat_map(|all| all.values().flatten()).map(|timer| &timer.command);
-        let further = named.chain(self.further.iter().map(|further| &further.command)).skip(1);
-        let events = self.events.iter().flat_map(|events| &events.values);
-        let (mut added, mut removed) =
-            (further.chain(events).map(|bytes| bytes.len() as u64).sum::<u64>(), 0);
-        for Written { stripes, entries } in self.written.iter().map(|written| &**written) {
-            for (key, value) in entries {
-                added += Load::of(key, value.as_deref()).bytes;
-                removed += stripes.of(key).tree.unordered(|tree| Load::of(key, tree.get(key)).bytes);
-            }
-        }
-        added > removed
+        named.chain(self.further.iter().map(|further| &further.command)).map(|command| command.len() as u64)
+    }
+
+    /// By how many bytes it grows the state. One further command takes the place of a timer's own.
+    pub fn growth(&self) -> u64 {
+        let replaced = self.written.iter().flat_map(|written| {
+            let load =
+                |key: &Vec<u8>| written.stripes.of(key).tree.unordered(|it| Load::of(key, it.get(key)).bytes);
+            written.entries.keys().map(load)
+        });
+        self.bytes().saturating_sub(replaced.chain(self.commands().take(1)).sum())
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,

@@ -1,7 +1,8 @@
 //! The state of a host and its application.
 //!
 //! Release 0.1.0 began the host's header with a digest of the order of its locks, and so did later releases
-//! until a service was upgraded. Format 12 has zeros there. All else is a valid state of format 12 as it is:
+//! until a service was upgraded. Format 12 has zeros there. Up to 0.4.0, an index left out the rows with a
+//! null. Such an index is dropped, so the host builds it again. All else is a valid state of format 12:
 //!
 //! | stored by | what | in format 12 |
 //! | --- | --- | --- |
@@ -12,9 +13,10 @@
 //! | 0.3.0 | a consumer without attempts, a lease of etcd without a deadline | the next use adds them |
 //!
 //! A log of format 11 has digests of whole states, which a replay on the converted state must reach. So a
-//! state that begins with zeros must keep each byte.
+//! state that begins with zeros must keep each byte, unless its indexes would give wrong answers.
 
 use smr_exec::host::HostState;
+use smr_state::hosting::Stored;
 use smr_state::{Chunk, RestoreError};
 
 /// The chunks of a host and its application in format 12. Those behind the header are shared, and a state of
@@ -31,8 +33,11 @@ pub fn host(chunks: &[Chunk]) -> Result<Vec<Chunk>, RestoreError> {
     } else {
         [&Chunk::before_others(&header), rest].concat()
     };
-    HostState::read(&converted)?;
-    Ok(converted)
+    let (_, application) = HostState::read(&converted)?;
+    Ok(match Stored::without_partial_indexes(application) {
+        Some(stored) => [&converted[..converted.len() - application.len()], &stored.chunks()].concat(),
+        None => converted,
+    })
 }
 
 #[cfg(test)]

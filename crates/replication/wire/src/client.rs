@@ -54,7 +54,7 @@ pub const TRY_LATER: &str = "the command was not executed, and may be repeated l
 pub const STATE_FULL: &str =
     "the state exceeds `state_bytes_max`, and the command may need more space; it was not executed";
 
-/// The beginning of an answer with which an application refuses a command.
+/// The beginning of an answer with which an application refuses a command; see [`crate::answer`].
 pub const ERROR_PREFIX: &[u8] = b"error: ";
 
 /// Whether the application has refused the command with this answer.

@@ -7,8 +7,10 @@
 //! - [`idempotency`]: commands with a key;
 //! - [`stream`]: events, their cursors and consumers;
 //! - [`delivery`]: attempts at events, skips and redeliveries;
+//! - [`answer`]: how the answer of an application tells a result from a refusal;
 //! - [`web`]: calls of browsers, their users, and proofs that name the question.
 
+pub mod answer;
 pub mod client;
 pub mod codec;
 pub mod cosigned;

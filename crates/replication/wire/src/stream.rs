@@ -219,6 +219,8 @@ pub enum Verb {
     Consumers,
     /// An operation on the consumer with this name.
     Consumer(String, ConsumerVerb),
+    /// Deletes a batch of the events that all consumers have acknowledged. Answered by [`Answer::Trimmed`].
+    Trim,
 }
 
 impl Verb {
@@ -285,6 +287,8 @@ pub enum Answer {
     Aside(Vec<SetAside>),
     /// The operation has had no effect.
     Refused(StreamError),
+    /// The number of deleted events.
+    Trimmed(u64),
 }
 
 impl Answer {

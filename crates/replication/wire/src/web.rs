@@ -42,8 +42,8 @@ pub struct Envelope {
     pub sender: Sender,
     /// Random, so that no earlier answer fits this question.
     pub nonce: [u8; 16],
-    /// The agreed time from which the envelope has no effect. [`Content::Status`] ignores it, and so does
-    /// [`Sender::Client`], whose command has a deadline of its own.
+    /// The [time](Standing::time) from which the envelope has no effect. [`Content::Status`] ignores it, and
+    /// so does [`Sender::Client`], whose command has a deadline of its own.
     pub not_after: Timestamp,
     /// Whether the service key must sign the answer. Otherwise the sender trusts the gateway.
     pub wants_proof: bool,
@@ -103,11 +103,12 @@ pub struct Once {
 /// What the service knows of a sender.
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Standing {
-    /// The agreed time.
+    /// The agreed time, plus all by which the administrator has set that back. It never returns, so no
+    /// envelope becomes valid a second time.
     pub time: Timestamp,
     /// `None` unless the sender has a login, or is an API key.
     pub user: Option<Visitor>,
-    /// The end of the login.
+    /// The end of the login, in that time.
     pub until: Option<Timestamp>,
 }
 

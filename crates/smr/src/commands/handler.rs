@@ -8,7 +8,7 @@ use smr_exec::Context;
 use smr_exec::declared::Executing;
 use smr_schema::form::{self, Form};
 use smr_schema::json;
-use smr_wire::client::{ERROR_PREFIX, is_error};
+use smr_wire::answer;
 
 /// An `async fn(&A, &Context, I) -> Result<O, Refusal>`. Each such function implements this trait.
 pub trait Handler<'a, A: 'a, I, O>: Send + Sync + 'static {
@@ -34,22 +34,38 @@ where
 /// The reason for which a handler refuses its command. The caller gets `error: ` and the reason. `?` makes
 /// one of a text or of any error.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refusal(String);
+pub struct Refusal {
+    reason: String,
+    code: Option<String>,
+}
 
 impl Refusal {
     /// Refuses the argument at `path`, such as `seats[2].row`. The gateway answers with 400 instead of 409.
     pub fn argument(path: &str, why: impl std::fmt::Display) -> Refusal {
-        Refusal(form::wrong_argument(path, why))
+        form::wrong_argument(path, why).into()
+    }
+
+    /// Adds a code of the program's own, which clients get as a field.
+    ///
+    /// # Panics
+    /// Unless it has 1 to 64 ASCII letters, digits, `_`, `-` and `.`.
+    #[must_use]
+    pub fn with_code(self, code: &str) -> Refusal {
+        assert!(
+            answer::is_code(code),
+            "{code:?} is no code: it needs 1 to 64 letters, digits, `_`, `-` and `.`"
+        );
+        Refusal { code: Some(code.to_owned()), ..self }
     }
 
     fn reply(self) -> Vec<u8> {
-        [ERROR_PREFIX, self.0.as_bytes()].concat()
+        answer::of_refusal(&self.reason, self.code.as_deref())
     }
 }
 
 impl<T: std::fmt::Display> From<T> for Refusal {
     fn from(reason: T) -> Refusal {
-        Refusal(reason.to_string())
+        Refusal { reason: reason.to_string(), code: None }
     }
 }
 
@@ -74,13 +90,13 @@ impl<A> Erased<A> {
 
     /// Whether the type of the handler takes `input`.
     pub(super) fn check(&self, input: &[u8]) -> Result<(), String> {
-        (self.check)(input).map_err(|refusal| refusal.0)
+        (self.check)(input).map_err(|refusal| refusal.reason)
     }
 }
 
 pub(super) fn raw<A: 'static>(handler: impl for<'a> Handler<'a, A, Vec<u8>, Vec<u8>>) -> Erased<A> {
     let run: Run<A> = Box::new(move |application, ctx, command, _| {
-        reply_of(Ok(handler.handle(application, ctx, command)), |reply| reply)
+        reply_of(Ok(handler.handle(application, ctx, command)), answer::of_result)
     });
     Erased { run, check: |_| Ok(()) }
 }
@@ -127,8 +143,8 @@ fn text_of(result: &dyn Any) -> Option<&str> {
 }
 
 fn write(result: &(impl Serialize + 'static), form: Form) -> Vec<u8> {
-    if let Some(text) = text_of(result).filter(|text| !is_error(text.as_bytes())) {
-        return form.reply(text.into());
+    if let Some(text) = text_of(result) {
+        return form.text(text.into());
     }
     let stored = serde_json::to_vec(result).and_then(|text| json::canonical(&text));
     stored.unwrap_or_else(|error| panic!("the result cannot be written as JSON: {error}"))

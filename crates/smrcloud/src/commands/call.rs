@@ -22,6 +22,7 @@ use smr_exec::declared::has_traceback;
 use smr_gateway::{Proof, command_of};
 use smr_plan::Application;
 use smr_text::units::{HOUR_MS, Kind, Quantity, SECOND_MS};
+use smr_wire::answer::{Decoded, decode};
 use smr_wire::client::ProofKind;
 use smr_wire::{ClientId, Descriptor, Refusal, Slot};
 use tokio::time::{Instant, sleep};
@@ -89,6 +90,11 @@ struct Answer {
     /// The answer in hexadecimal digits, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     reply_hex: Option<String>,
+    /// Whether the application has refused the command. A result may begin with `error: ` too.
+    refused: bool,
+    /// The program's own code of the refusal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refusal_code: Option<String>,
     /// For `get` of the built-in `kv`: whether the key exists. It distinguishes a missing key from the value
     /// `(none)`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -163,7 +169,7 @@ impl Call {
                 output.warning(&unwritten.to_string());
             }
         })?;
-        let is_error = found.is_none() && smr_wire::client::is_error(&answer);
+        let Decoded { bytes: answer, is_refusal: refused, code: refusal_code, .. } = decode(answer);
         let bytes = out.as_ref().map(|_| answer.len());
         let (reply, reply_hex) = match out {
             Some(out) => {
@@ -178,6 +184,8 @@ impl Call {
         let answer = Answer {
             reply,
             reply_hex,
+            refused,
+            refusal_code,
             found,
             next,
             out: self.out,
@@ -191,7 +199,7 @@ impl Call {
         output.result_on(channel, &answer, Answer::render).map_err(|lost| lost.but(EXECUTED))?;
         proven?;
         answer.open_question(&self.service).iter().for_each(|note| output.note(note));
-        Ok(if is_error { ExitCode::from(Code::Failed as u8) } else { ExitCode::SUCCESS })
+        Ok(if refused { ExitCode::from(Code::Failed as u8) } else { ExitCode::SUCCESS })
     }
 
     /// Opens the files for the answer and for its proof.
@@ -420,13 +428,16 @@ impl Answer {
         self.reply.clone().or_else(|| self.reply_hex.clone()).or_else(file).unwrap_or_default()
     }
 
-    /// A remark if the text of the answer is ambiguous.
+    /// A remark on what the text of the answer leaves open.
     fn open_question(&self, service: &str) -> Option<String> {
         if let Some(next) = &self.next {
             let next = next.replace('\'', r"'\''");
             return Some(format!(
                 "the answer ended for its length: `smrcloud call {service} '{next}'` gets the rest"
             ));
+        }
+        if let Some(code) = &self.refusal_code {
+            return Some(format!("the code of the refusal is {code}"));
         }
         let reads_as_none = self.found == Some(true) && self.reply.as_deref() == Some("(none)");
         reads_as_none.then(|| "the key is there: this is its value".to_owned())

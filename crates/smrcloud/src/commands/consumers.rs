@@ -16,7 +16,7 @@ use crate::output::{Output, Trouble, print};
 use crate::streams::StreamArgs;
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("verb").args(["aside", "skip", "retry", "redeliver", "clear", "forget"])))]
+#[command(group(ArgGroup::new("verb").args(["aside", "skip", "retry", "redeliver", "clear", "forget", "trim"])))]
 #[command(group(ArgGroup::new("one").args(["skip", "redeliver"])))]
 #[command(group(ArgGroup::new("many").args(["clear", "redeliver"])))]
 pub(crate) struct Consumers {
@@ -46,6 +46,9 @@ pub(crate) struct Consumers {
     /// Delete this consumer, so that the stream no longer keeps events for it. Stop its workers first.
     #[arg(long, value_name = "CONSUMER")]
     forget: Option<String>,
+    /// Delete the events that all consumers have acknowledged. Subscribers and later consumers miss them.
+    #[arg(long)]
+    trim: bool,
 }
 
 #[derive(Serialize)]
@@ -82,6 +85,13 @@ impl Consumers {
         if let Some(consumer) = &self.redeliver {
             let (from, through) = (self.event.unwrap_or(0), self.event.or(self.through).unwrap_or(u64::MAX));
             self.direct(client, consumer, delivery::Verb::Redeliver { from, through }).await?;
+        }
+        if self.trim {
+            let mut all = 0;
+            while let Answer::Trimmed(count @ 1..) = self.ask(client, Verb::Trim).await? {
+                all += count;
+            }
+            output.note(&format!("deleted {}", smr_state::hosting::counted(all, "event")));
         }
         self.list(client, output).await
     }

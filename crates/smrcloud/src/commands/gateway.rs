@@ -15,7 +15,7 @@ use clap::{ArgGroup, Args, Command, FromArgMatches};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use smr_etcd_api::Options;
-use smr_gateway::{Callers, Certificate, Config, KeyLimits, Port};
+use smr_gateway::{Callers, Certificate, Config, KeyLimits, Port, RefusalStatus};
 use smr_os::files;
 use smr_text::units::{DAY_MS, Kind, MIB, Quantity, SECOND_MS};
 use smr_transport::pem::Credentials;
@@ -55,6 +55,10 @@ pub(crate) struct Gateway {
     origin: Vec<String>,
     #[command(flatten)]
     access: public::Access,
+    /// Answer a refusal that has this code of the program with this HTTP status, from 400 to 499, instead of
+    /// 409, as in sold_out=410. May be repeated.
+    #[arg(long, value_name = "CODE=STATUS", value_delimiter = ',', conflicts_with = "etcd")]
+    refusal_status: Vec<RefusalStatus>,
     /// Serve TLS, with this certificate and its chain, in PEM.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
@@ -207,6 +211,7 @@ impl Gateway {
             descriptor: callee.descriptor,
             command_bytes_max: callee.command_bytes_max,
             keys: KeyLimits { kept: self.keys_for.unwrap_or(KEPT), bytes_max: self.keys_bytes },
+            refusal_statuses: self.refusal_status.iter().cloned().collect(),
         }
     }
 

@@ -135,6 +135,7 @@ impl Mirror {
             descriptor,
             command_bytes_max,
             origins,
+            refusal_statuses: Default::default(),
         };
         if let Err(why) = self.served.set(sites.iter().cloned().map(service).collect()) {
             self.output.warning(&format!("a service is left out: {why}"));

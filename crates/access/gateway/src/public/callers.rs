@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::limits::{Party, Resource};
 use super::meter::Meter;
 use super::recent::Recent;
-use crate::envelopes::{Exchange, left, question, random};
+use crate::envelopes::{Exchange, left, random};
 use crate::error::{Code, Error};
 use crate::gateway::Gateway;
 use crate::headers::unquoted;
@@ -67,31 +67,35 @@ impl Caller {
 
     /// An envelope for [`Caller::ask`].
     pub(super) fn question(&self, content: Content, until: Instant) -> Envelope {
-        question(
-            self.gateway.descriptor().service,
-            self.credential.sender(PublicKey([0; 32])),
-            content,
-            until,
-        )
+        self.gateway.visitor_question(self.credential.sender(PublicKey([0; 32])), content, until)
     }
 
     async fn ask_once(&self, envelope: Envelope, until: Instant) -> Result<Exchange, Error> {
         let key = self.key(until).await?;
         let sender = self.credential.sender(key.public());
-        self.gateway.ask(Envelope { sender, ..envelope }, Some(&key), until).await
+        let mut exchange = self.gateway.ask(Envelope { sender, ..envelope }, Some(&key), until).await?;
+        if let Some(envelope) = self.gateway.retimed(&exchange, until).await {
+            exchange = self.gateway.ask(envelope, Some(&key), until).await?;
+        }
+        self.meter.note(&exchange);
+        Ok(exchange)
     }
 
     /// The key is random. One that followed from the token would be known to each reader of the log.
     async fn sign_in(&self, token: &str, until: Instant) -> Result<Arc<IdentityKey>, Error> {
         let charge = || {
             self.meter.take(self.address, Resource::SignIn)?;
-            self.meter.take(Party::All, Resource::Call).map(drop)
+            self.meter.call_of_stranger().map(drop)
         };
         charge()?;
         let key = key_of(random());
         let (sender, content) = (Sender::Login(key.public()), Content::SignInAsBearer(token.to_owned()));
-        let sealed = question(self.gateway.descriptor().service, sender, content, until).seal(&key);
+        let mut sealed = self.gateway.visitor_question(sender, content, until).seal(&key);
         let mut exchange = self.gateway.relay(sealed.clone(), until).await?;
+        if let Some(envelope) = self.gateway.retimed(&exchange, until).await {
+            sealed = envelope.seal(&key);
+            exchange = self.gateway.relay(sealed.clone(), until).await?;
+        }
         // Each copy enters the log, so it counts. At the limit it waits, or a rotation would fail calls.
         while exchange.denial() == Some(Reason::Later) && left(until) > 2 * SIGN_IN_PAUSE {
             sleep(SIGN_IN_PAUSE).await;

@@ -23,6 +23,9 @@ pub(super) const BLOCK_BYTES: usize = 16 << 10;
 const CALL_BLOCKS: u32 = 4;
 const BLOCKS_MIN: u32 = 256;
 
+/// Half of the places that the sessions of a gateway have for one verb.
+pub(super) const STRANGER_CALLS_MAX: u32 = 512;
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The limits for each service of a gateway. Larger ones let fewer callers occupy the service.
@@ -77,6 +80,7 @@ impl Limits {
         match (party, resource) {
             (Party::Address(_), Resource::Call) => Some((self.address_calls, "requests in progress")),
             (Party::User(_), Resource::Call) => Some((self.user_calls, "calls in progress")),
+            (Party::Strangers, Resource::Call) => Some((STRANGER_CALLS_MAX, "calls in progress")),
             (Party::Address(_), Resource::Stream) => Some((self.address_streams, "open streams")),
             (Party::User(_), Resource::Stream) => Some((self.user_streams, "open streams")),
             (Party::Address(_), Resource::Connection) => Some((self.connections, "connections")),
@@ -99,6 +103,9 @@ impl Limits {
             }
             (Party::User(_), Resource::Call) => Some((self.user_rate, second, "calls a second")),
             (Party::All, Resource::Call) => Some((self.service_rate, second, "calls a second")),
+            (Party::Strangers, Resource::Call) => {
+                Some((self.service_rate - self.service_rate / 4, second, "calls a second"))
+            }
             (_, Resource::SignIn) => Some((self.sign_ins, MINUTE, "sign-ins a minute")),
             _ => None,
         }
@@ -145,6 +152,8 @@ pub(super) enum Party {
     Address(IpAddr),
     /// The id of a user, or a key whose user is not known.
     User(PublicKey),
+    /// All callers that are not known to be users.
+    Strangers,
     All,
 }
 
@@ -161,6 +170,7 @@ impl Party {
         let subject = match self {
             Party::Address(_) => "this address",
             Party::User(_) => "this user",
+            Party::Strangers => "the share of anonymous callers",
             Party::All => "the service",
         };
         Code::Limited.because(format!("{subject} is at its limit of {count} {unit}; call later"))

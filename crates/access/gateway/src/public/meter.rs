@@ -37,8 +37,19 @@ impl Meter {
 
     /// For a caller that has shown to have the private `key`. A call beyond the user's limit does not count
     /// for the service.
-    pub(super) fn call(&self, key: PublicKey) -> Result<[Permit; 2], Error> {
-        Ok([self.take(self.user(key), Resource::Call)?, self.take(Party::All, Resource::Call)?])
+    pub(super) fn call(&self, key: PublicKey) -> Result<Vec<Permit>, Error> {
+        let user = self.counts().users.get(key).copied();
+        let mut permits = vec![self.take(user.unwrap_or(Party::User(key)), Resource::Call)?];
+        match user {
+            Some(_) => permits.push(self.take(Party::All, Resource::Call)?),
+            None => permits.extend(self.call_of_stranger()?),
+        }
+        Ok(permits)
+    }
+
+    /// For a caller that is not known to be a user. Any key can claim to have a login.
+    pub(super) fn call_of_stranger(&self) -> Result<[Permit; 2], Error> {
+        Ok([self.take(Party::Strangers, Resource::Call)?, self.take(Party::All, Resource::Call)?])
     }
 
     pub(super) fn stream(&self, address: Party, key: PublicKey) -> Result<[Permit; 2], Error> {
@@ -49,14 +60,17 @@ impl Meter {
         (0..length / BLOCK_BYTES).map(|_| self.take(address, Resource::Block)).collect()
     }
 
-    /// Learns the user of a key from its standing.
+    /// Learns the user of a key from its standing, or from the answer to a call that it has one.
     pub(super) fn note(&self, Exchange { envelope, bound, .. }: &Exchange) {
-        if !matches!(envelope.content, Content::Call { .. })
-            && let Sender::Login(key) | Sender::ApiKey(key) = envelope.sender
-            && let Outcome::Answer(reply) = &bound.outcome
-            && let Ok(Standing { user: Some(user), .. }) = borsh::from_slice(reply)
-        {
-            self.counts().users.get_or(key, || Party::User(user.identity.id().0));
+        let (Sender::Login(key) | Sender::ApiKey(key), Outcome::Answer(reply)) =
+            (envelope.sender, &bound.outcome)
+        else {
+            return;
+        };
+        if matches!(envelope.content, Content::Call { .. }) {
+            self.counts().users.get_or(key, || Party::User(key));
+        } else if let Ok(Standing { user: Some(user), .. }) = borsh::from_slice(reply) {
+            *self.counts().users.get_or(key, || Party::User(key)) = Party::User(user.identity.id().0);
         }
     }
 
@@ -79,5 +93,26 @@ pub(super) struct Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         self.meter.counts().usage.release(self.party, self.resource);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::public::limits::STRANGER_CALLS_MAX;
+
+    #[test]
+    fn strangers_leave_room_for_a_known_user() {
+        let key = |number: u32| PublicKey(smr_crypto::Digest::plain(&[&number.to_le_bytes()]).0);
+        for (limits, admitted) in [
+            (Limits::default(), STRANGER_CALLS_MAX as usize),
+            (Limits { service_rate: 8, ..Limits::default() }, 12),
+        ] {
+            let meter = Meter::new(limits);
+            meter.counts().users.get_or(key(0), || Party::User(key(0)));
+            let held = Vec::from_iter((1..2000).map_while(|number| meter.call(key(number)).ok()));
+            assert!((admitted..admitted + 4).contains(&held.len()), "{}", held.len());
+            assert!(meter.call(key(0)).is_ok());
+        }
     }
 }

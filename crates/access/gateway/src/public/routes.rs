@@ -167,7 +167,7 @@ impl Visit<'_> {
     }
 
     async fn document(&self) -> Result<Response, Error> {
-        self.site.meter.take(Party::All, Resource::Call)?;
+        self.site.meter.call_of_stranger()?;
         let catalog = Arc::unwrap_or_clone(self.site.catalog(Instant::now() + DEADLINE).await?);
         Ok(json::response(&openapi::public_document(&self.site.service.descriptor.name, catalog)))
     }

@@ -10,6 +10,7 @@ use smr_client::connect::BadClient;
 use smr_crypto::IdentityKey;
 use smr_schema::{Catalog, form};
 use smr_wire::Descriptor;
+use smr_wire::answer::decode;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::callers::Logins;
@@ -21,6 +22,7 @@ use crate::envelopes::left;
 use crate::error::{Code, Error};
 use crate::gateway::{Config, Gateway};
 use crate::keys::KeyLimits;
+use crate::refusal_statuses::RefusalStatuses;
 
 /// Time for which the catalog may lag behind a release.
 const CATALOG_KEPT: Duration = Duration::from_secs(5);
@@ -101,6 +103,8 @@ pub struct Service {
     pub command_bytes_max: u32,
     /// The origins of its pages, exactly as browsers send them.
     pub origins: Vec<String>,
+    /// The HTTP statuses of refusals.
+    pub refusal_statuses: RefusalStatuses,
 }
 
 pub(super) struct Site {
@@ -119,7 +123,7 @@ struct Cached {
 
 impl Site {
     fn new(service: Service, previous: Option<&Site>, limits: Limits) -> Result<Site, BadClient> {
-        let Service { descriptor, key, command_bytes_max, .. } = service.clone();
+        let Service { descriptor, key, command_bytes_max, refusal_statuses, .. } = service.clone();
         let fits = |gateway: &&Arc<Gateway>| {
             gateway.client.0 == key().public() && reaches(gateway.descriptor(), &descriptor)
         };
@@ -128,7 +132,7 @@ impl Site {
             None => {
                 let keys = KeyLimits { kept: Duration::ZERO, bytes_max: 0 };
                 Arc::new(Gateway::connect(
-                    Config { descriptor, command_bytes_max, usages: None, keys },
+                    Config { descriptor, command_bytes_max, usages: None, keys, refusal_statuses },
                     &*key,
                 )?)
             }
@@ -155,7 +159,8 @@ impl Site {
         let reply =
             self.gateway.streams().without_proofs().call_within(form::CATALOG.to_vec(), left(until)).await;
         let reply = reply.map_err(|failure| Error::from(&failure).without_effect())?;
-        let catalog = Arc::new(catalog_in(&accepted(reply.outcome)?)?);
+        let catalog =
+            Arc::new(catalog_in(&accepted(decode(reply.outcome), &self.gateway.config.refusal_statuses)?)?);
         *cached = Some(Cached { at: Instant::now(), catalog: Arc::clone(&catalog) });
         Ok(catalog)
     }

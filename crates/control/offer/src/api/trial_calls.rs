@@ -7,6 +7,7 @@ use smr_gateway::Proof;
 use smr_offer_state::{Reason, Refusal};
 use smr_plan::Clients;
 use smr_schema::{Catalog, form};
+use smr_wire::answer::{Decoded, decode};
 use smr_wire::client::{ProofKind, STATE_FULL};
 use smr_wire::{ClientId, Descriptor};
 
@@ -49,11 +50,12 @@ pub(super) async fn call<B: Backend>(
     let began = Instant::now();
     let answer = session.call(command, once).await?;
     let took_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
-    let (reply, slot) = (String::from_utf8_lossy(&answer.outcome).into_owned(), answer.slot.0);
+    let Decoded { bytes, is_refusal: refused, code: refusal_code, .. } = decode(answer.outcome.clone());
+    let (reply, slot) = (String::from_utf8_lossy(&bytes).into_owned(), answer.slot.0);
     let descriptor = &session.descriptor;
     let proof = (!descriptor.proofs.contains(&ProofKind::Channel))
         .then(|| Proof::new(descriptor.service, descriptor.service_key, session.id, answer).json());
-    Ok(Json(TrialAnswer { reply, slot, took_us, proof }))
+    Ok(Json(TrialAnswer { reply, refused, refusal_code, slot, took_us, proof }))
 }
 
 /// A client for one request.

@@ -13,6 +13,7 @@ use smr_wire::{Slot, Timestamp};
 
 use super::meter::{CommandResult, Failed, Measured, Meter};
 use super::pending::PendingCommand;
+use super::room::Room;
 use super::{CommandFault, CommandOutcome};
 use crate::application::declared;
 
@@ -61,10 +62,21 @@ pub(super) struct Activity {
     repeats: AtomicU32,
     /// What becomes of a further command that could not run. Boxed, because few have one.
     obstacle: OnceLock<Box<TimerState>>,
+    /// Why its handler has refused a further command.
+    refusal: OnceLock<Box<str>>,
+    /// `None` outside of a block.
+    room: Option<Arc<Room>>,
+    /// Whether it has needed no room, or has taken it.
+    has_room: AtomicBool,
 }
 
 impl Activity {
-    pub(super) fn new(block: Slot, pending: Arc<PendingCommand>, may: May) -> Arc<Activity> {
+    pub(super) fn new(
+        block: Slot,
+        pending: Arc<PendingCommand>,
+        may: May,
+        room: Option<Arc<Room>>,
+    ) -> Arc<Activity> {
         Arc::new(Activity {
             block,
             pending,
@@ -80,6 +92,9 @@ impl Activity {
             started_us: AtomicU64::new(0),
             repeats: AtomicU32::new(0),
             obstacle: OnceLock::new(),
+            refusal: OnceLock::new(),
+            room,
+            has_room: AtomicBool::new(false),
         })
     }
 
@@ -93,6 +108,22 @@ impl Activity {
 
     pub(super) fn place(&self) -> &Place {
         &self.pending.place
+    }
+
+    pub(super) fn room(&self) -> Option<&Room> {
+        self.room.as_deref()
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.has_room.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_room(&self) {
+        self.has_room.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn note_refusal(&self, reason: String) {
+        self.refusal.get_or_init(|| reason.into());
     }
 
     pub(super) fn writes(&self) -> &Writes {
@@ -189,6 +220,9 @@ impl Activity {
     pub(super) fn report_failure(&self, meter: &dyn Meter) {
         if let Some(traceback) = self.writes.failure() {
             meter.failed(Failed { word: self.word(), slot: self.block, traceback });
+        }
+        if let Some(reason) = self.refusal.get() {
+            meter.refused(Failed { word: self.word(), slot: self.block, traceback: reason });
         }
     }
 

@@ -4,6 +4,7 @@
 //!   attempt --reply-----> check the limits --> commit --> the task ends, which frees its key locks
 //!      |  \--refusal, fault-------------------------------^
 //!      |--victim of a deadlock--> the next attempt, once the oldest command of the cycle has ended
+//!      |--no room in the block--> waits like the next, until a later slot
 //!      \--waits at a key--------> frees its key locks, and starts from the top when it is notified
 //! ```
 //!
@@ -13,16 +14,18 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smr_scheduler::{Access, Condvar, Mutex};
 use smr_state::hosting::{Effects, Further, Interrupt, Transaction};
-use smr_state::{State, TimerState};
+use smr_state::{Place, State, TimerState};
 use smr_wire::client::{ERROR_PREFIX, is_error};
 use smr_wire::stream::{Answer, Request};
 use smr_wire::{Timestamp, delivery};
 
 use super::activity::{Activity, watched};
+use super::room::{Need, unannounced_bytes_max};
 use super::streams::{Admitted, NoRoom, page_room};
 use crate::application::{Application, Committed, Context, Unavailable, declared};
 use crate::timers::Timers;
@@ -33,9 +36,15 @@ pub(super) struct Atomic {
     pub(super) commits: Arc<Mutex<()>>,
     /// The conditions of keys at which a command has waited. They change only under the lock of commits.
     conditions: std::sync::Mutex<BTreeMap<Vec<u8>, Arc<Condvar>>>,
+    /// The room for which commands wait.
+    needs: std::sync::Mutex<BTreeMap<Place, Need>>,
     timers: Arc<Timers>,
+    /// At the beginning of a tentative slot, and what it has added under the lock of commits.
+    timer_bytes: AtomicU64,
     reply_bytes_max: u32,
 }
+
+type Commits<'a> = smr_scheduler::MutexGuard<'a, ()>;
 
 /// The reason why a command does not commit. The texts are replies, so all replicas must have the same.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +53,10 @@ enum Refusal {
     ReplyTooLong { bytes: usize, bytes_max: u32 },
     #[error("the command is declared to only read, but it wrote or started another command")]
     ReadsOnly,
+    #[error("the state exceeds `state_bytes_max`")]
+    StateFull,
+    #[error("the command alone adds more bytes than `state_bytes_max`")]
+    ExceedsState,
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
@@ -61,6 +74,7 @@ impl Refusal {
             Refusal::Stream(NoRoom::Full { stream, bytes }) => {
                 TimerState::Waiting { stream: Some(stream.to_string()), bytes: *bytes }
             }
+            Refusal::StateFull => TimerState::STATE_FULL,
             _ => TimerState::parked(self),
         }
     }
@@ -69,7 +83,8 @@ impl Refusal {
 impl Atomic {
     pub(super) fn new(timers: Arc<Timers>, reply_bytes_max: u32) -> Atomic {
         let commits = Arc::new(Mutex::new(()));
-        Atomic { commits, conditions: std::sync::Mutex::default(), timers, reply_bytes_max }
+        let (conditions, needs, timer_bytes) = Default::default();
+        Atomic { commits, conditions, needs, timers, timer_bytes, reply_bytes_max }
     }
 
     /// Executes the command of `activity`, and returns its reply. The future is boxed, so that the tasks of
@@ -81,13 +96,17 @@ impl Atomic {
         activity: &'a Activity,
     ) -> Pin<Box<impl Future<Output = Vec<u8>> + Send>> {
         let command = &activity.pending().command;
-        let attempt = move || async move {
+        let is_of_client = context.place().path.is_empty();
+        let attempt = move |written_bytes_max: Option<u64>| async move {
             let access = if declared::only_reads(application, context, command) {
                 Access::Read
             } else {
                 Access::Write
             };
             let run = async {
+                if let Some(bytes_max) = written_bytes_max {
+                    Transaction::current().inspect(|transaction| transaction.limit_writes(bytes_max));
+                }
                 let reply = declared::execute(application, context, command).await;
                 match application.state().is_some_and(State::has_indexes) && !is_error(&reply) {
                     true => Box::pin(with_indexes(reply, activity)).await,
@@ -99,14 +118,17 @@ impl Atomic {
         };
         // A client's command was checked before it began. A timer may need no room without declaring so.
         let needs_room = move |reply: &[u8], effects: &Effects| {
-            !context.place().path.is_empty()
+            !is_of_client
                 && !activity.pending().allowed.includes(application, context, command)
                 && !is_error(reply)
-                && effects.grow_state()
+                && effects.growth() > 0
         };
         Box::pin(async move {
+            let reserved = self.reserve(context, activity).await;
+            let is_limited = is_of_client && reserved.is_none();
+            let bytes_max = unannounced_bytes_max(context.place().position).filter(|_| is_limited);
             loop {
-                match watched(activity, attempt()).await.filter(|_| activity.fault().is_none()) {
+                match watched(activity, attempt(bytes_max)).await.filter(|_| activity.fault().is_none()) {
                     // The execution queue replaces the reply by the fault.
                     None => return Vec::new(),
                     Some((_, Ok((reply, effects)))) if needs_room(&reply, &effects) => {
@@ -114,9 +136,17 @@ impl Atomic {
                         return Vec::new();
                     }
                     Some((access, Ok((reply, effects)))) => {
-                        return self.finish(context, activity, access, reply, effects).await;
+                        let Some(need) = self.lacking_room(activity, (&reply, &effects), reserved).await
+                        else {
+                            return self.finish(application, context, activity, access, reply, effects).await;
+                        };
+                        drop((reply, effects));
+                        self.wait_for_room(context, activity, need).await;
                     }
                     Some((_, Err(Interrupt::Undone))) => activity.note_repeat(),
+                    Some((_, Err(Interrupt::NeedsRoom(written)))) => {
+                        self.wait_for_room(context, activity, Need { reply: 0, written }).await;
+                    }
                     Some((_, Err(Interrupt::Waits(key, until)))) => {
                         activity.note_wait(&key, until);
                         self.wait(key, until).await;
@@ -159,10 +189,57 @@ impl Atomic {
     /// notification takes a turn only if its key has a condition, and a restored replica has none.
     pub(super) fn forget_conditions(&self) {
         self.conditions().clear();
+        self.needs().clear();
+    }
+
+    /// Notes the size of the timers, while no command runs.
+    pub(super) fn count_timers(&self) {
+        self.timer_bytes.store(self.timers.page_bytes(), Ordering::Relaxed);
+    }
+
+    /// Takes the room for which the command has waited in an earlier block, if it has.
+    async fn reserve(&self, context: &Context, activity: &Activity) -> Option<Need> {
+        let room = activity.room().filter(|_| activity.block() != context.place().slot)?;
+        let need = self.needs().remove(context.place())?;
+        while !room.take(need).await {
+            self.wait_for_room(context, activity, need).await;
+        }
+        Some(need)
+    }
+
+    /// Takes the room for the result of an attempt, or else returns it. Only a client's command can wait.
+    async fn lacking_room(
+        &self,
+        activity: &Activity,
+        (reply, effects): (&[u8], &Effects),
+        reserved: Option<Need>,
+    ) -> Option<Need> {
+        let room = activity.room().filter(|_| activity.place().path.is_empty())?;
+        let written = if is_error(reply) { 0 } else { effects.bytes() };
+        let need =
+            room.counted(Need { reply: reply.len().min(self.reply_bytes_max as usize) as u64, written });
+        match reserved {
+            _ if need == Need::default() => {}
+            Some(reserved) => room.exceed(reserved, need).await,
+            None if room.take(need).await => {}
+            None => return Some(need),
+        }
+        activity.note_room();
+        None
+    }
+
+    /// No command notifies the empty key, so the next slot with timers ends the wait.
+    async fn wait_for_room(&self, context: &Context, activity: &Activity, need: Need) {
+        let until = Some(context.now().plus_ms(1));
+        self.needs().insert(context.place().clone(), need);
+        activity.note_repeat();
+        activity.note_wait(&[], until);
+        self.wait(Vec::new(), until).await;
     }
 
     async fn finish(
         &self,
+        application: &impl Application,
         context: &Context,
         activity: &Activity,
         access: Access,
@@ -178,7 +255,10 @@ impl Atomic {
         } else if access == Access::Read && effects.has_changes() {
             Err(Refusal::ReadsOnly)
         } else {
-            self.commit(context, activity, effects).await
+            match self.check_size(application, context, activity, &effects).await {
+                Ok(commits) => self.commit(context, activity, effects, commits).await,
+                Err(why) => Err(why),
+            }
         };
         match committed.inspect_err(|why| activity.note_obstacle(why.timer_state())) {
             Ok(()) => reply,
@@ -186,12 +266,41 @@ impl Atomic {
         }
     }
 
-    /// Applies all effects or none. All that can fail comes before the first change.
-    async fn commit(
+    /// Refuses to grow a state that exceeds its limit. The size is equal on all replicas only under the lock
+    /// of commits, so the result has that lock if the state has a limit.
+    async fn check_size(
         &self,
+        application: &impl Application,
+        context: &Context,
+        activity: &Activity,
+        effects: &Effects,
+    ) -> Result<Option<Commits<'_>>, Refusal> {
+        let bytes_max = activity.room().map_or(0, |room| room.state_bytes_max);
+        if bytes_max == 0 || !effects.has_changes() {
+            return Ok(None);
+        }
+        let commits = self.commits.lock().await;
+        let size =
+            application.state().map_or(0, State::page_bytes) + self.timer_bytes.load(Ordering::Relaxed);
+        let may_exceed = size.max(effects.bytes()) > bytes_max
+            && !declared::frees_space(application, context, &activity.pending().command);
+        match if may_exceed { effects.growth() } else { 0 } {
+            growth if growth > bytes_max => Err(Refusal::ExceedsState),
+            1.. if size > bytes_max => Err(Refusal::StateFull),
+            _ => {
+                self.timer_bytes.fetch_add(effects.commands().sum(), Ordering::Relaxed);
+                Ok(Some(commits))
+            }
+        }
+    }
+
+    /// Applies all effects or none. All that can fail comes before the first change.
+    async fn commit<'a>(
+        &'a self,
         context: &Context,
         activity: &Activity,
         mut effects: Effects,
+        mut commits: Option<Commits<'a>>,
     ) -> Result<(), Refusal> {
         let (mut at_once, mut delayed) = (Vec::new(), Vec::new());
         for Further { due, place, command } in std::mem::take(&mut effects.further) {
@@ -212,9 +321,8 @@ impl Atomic {
         // The room of a stream holds only under the lock of commits.
         let mut events = None;
         if !effects.events.is_empty() {
-            let commits = self.commits.lock().await;
-            events =
-                Some((commits, Admitted::check(std::mem::take(&mut effects.events), self.reply_bytes_max)?));
+            commits = Some(self.lock_commits(commits).await);
+            events = Some(Admitted::check(std::mem::take(&mut effects.events), self.reply_bytes_max)?);
         }
         if !delayed.is_empty() || effects.timers.is_some() {
             let timers = effects.timers.take().unwrap_or_default();
@@ -224,14 +332,12 @@ impl Atomic {
             }
             self.timers.apply(delayed, &timers).await.map_err(Unavailable::from)?;
         }
-        let commits = match events {
-            Some((commits, admitted)) => {
-                admitted.append(activity, context.now());
-                Some(commits)
-            }
-            None if effects.has_writes() || !effects.notified.is_empty() => Some(self.commits.lock().await),
-            None => None,
-        };
+        if let Some(admitted) = events {
+            admitted.append(activity, context.now());
+        }
+        if effects.has_writes() || !effects.notified.is_empty() {
+            commits = Some(self.lock_commits(commits).await);
+        }
         for condition in commits.map(|commits| self.store(commits, activity, effects)).unwrap_or_default() {
             condition.notify_all().await;
         }
@@ -241,13 +347,15 @@ impl Atomic {
         Ok(())
     }
 
+    async fn lock_commits<'a>(&'a self, held: Option<Commits<'a>>) -> Commits<'a> {
+        match held {
+            Some(commits) => commits,
+            None => self.commits.lock().await,
+        }
+    }
+
     /// Stores the writes, and returns the conditions to notify.
-    fn store(
-        &self,
-        _commits: smr_scheduler::MutexGuard<'_, ()>,
-        activity: &Activity,
-        mut effects: Effects,
-    ) -> Vec<Arc<Condvar>> {
+    fn store(&self, _commits: Commits<'_>, activity: &Activity, mut effects: Effects) -> Vec<Arc<Condvar>> {
         effects.store(&mut activity.writes().all());
         effects.notified.iter().filter_map(|key| self.conditions().remove(key)).collect()
     }
@@ -257,6 +365,10 @@ impl Atomic {
         let commits = self.commits.lock().await;
         let condition = Arc::clone(self.conditions().entry(key).or_default());
         drop(condition.wait_until(commits, until.map_or(u64::MAX, |until| until.0)).await);
+    }
+
+    fn needs(&self) -> MutexGuard<'_, BTreeMap<Place, Need>> {
+        self.needs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn conditions(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Arc<Condvar>>> {

@@ -15,9 +15,9 @@ pub struct HostConfig {
     /// Maximum bytes of a reply. A longer one becomes
     /// [`CommandFault::ReplyTooLong`](super::CommandFault::ReplyTooLong).
     pub reply_bytes_max: u32,
-    /// Maximum bytes of all replies of a slot. Beyond it, the largest ones become
-    /// [`CommandFault::CrowdedOut`](super::CommandFault::CrowdedOut). Each slot without a report may need
-    /// this much memory.
+    /// Maximum bytes of all replies of a slot. Beyond it, atomic commands wait for a later slot. Otherwise
+    /// the largest replies become [`CommandFault::CrowdedOut`](super::CommandFault::CrowdedOut). Each slot
+    /// without a report may need this much memory.
     pub slot_reply_bytes_max: u32,
 }
 

@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 
 use smr_state::hosting::KeyedTimer;
 use smr_state::{Place, Timer, TimerState};
-use smr_wire::Timestamp;
 use smr_wire::client::is_error;
+use smr_wire::{Timestamp, answer};
 
 use super::activity::{Activity, watched};
 use super::pending::{Allowed, PendingCommand};
@@ -70,6 +70,8 @@ impl<A: Application> Around<A> {
             };
             if let Some(state) = obstacle(&*application, activity, &reply) {
                 child.hold(state).await;
+            } else if let Some(reason) = answer::decode(reply).reason() {
+                activity.note_refusal(reason);
             }
         })
         .await;

@@ -25,6 +25,11 @@ pub trait Meter: Send + Sync + std::fmt::Debug {
         let _ = command;
     }
 
+    /// The handler of a timer or a spawned command has refused it, which no client learns.
+    fn refused(&self, command: Failed<'_>) {
+        let _ = command;
+    }
+
     /// A slot is complete. Its `results` are sorted by place, and each is copied only when it is read.
     fn completed(&self, results: &mut dyn Iterator<Item = CommandResult>) {
         let _ = results;
@@ -42,7 +47,7 @@ pub struct CommandResult {
     pub writes: Vec<Write>,
 }
 
-/// A command for which [`note_failure`](smr_state::note_failure) was called.
+/// A command for which [`note_failure`](smr_state::note_failure) was called, or that was refused.
 #[derive(Clone, Copy, Debug)]
 pub struct Failed<'a> {
     /// Its first word. Empty if the command is not text.

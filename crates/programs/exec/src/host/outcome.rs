@@ -63,7 +63,7 @@ pub enum CommandFault {
         bytes_max: u32,
     },
     /// The replies of the slot exceeded their common limit, and this one was among the largest. The effect of
-    /// the command stays.
+    /// the command stays. An atomic command never gets it: it waits for a slot with room.
     #[error(
         "the replies of this slot are too large together; this one was dropped, but the command has had its effect"
     )]
@@ -81,6 +81,9 @@ pub enum CommandFault {
     /// The deadline of the command passed before it began, or while it waited. It has had no effect.
     #[error("{}", smr_wire::client::EXPIRED)]
     Expired,
+    /// The state had exceeded its limit when the command wanted to grow it. It has had no effect.
+    #[error("{}", smr_wire::client::STATE_FULL)]
+    StateFull,
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ use super::activity::{Activity, Computing, May};
 use super::meter::Meter;
 use super::migrations::{Dormant, Migrated};
 use super::pending::{Allowed, PendingCommand, TIMERS_POSITION};
+use super::room::Room;
 use super::roots::Exported;
 use super::shared_list::SharedList;
 use super::streams::pushes;
@@ -40,7 +41,7 @@ use super::tentative::{SlotMode, Supervision};
 use super::times::Times;
 use super::{CommandOutcome, HostConfig, HostError, HostEvent, SlotRules, SlotWork, Strategy};
 use crate::timers::{Pauses, TimerRules};
-use open::{OpenSlot, Part};
+use open::{Kept, OpenSlot, Part};
 
 /// Operations in their order, from the call until their report.
 #[derive(Debug)]
@@ -92,6 +93,7 @@ pub(super) struct ExecutionQueue {
     /// mutex during them.
     acting: bool,
     pub(super) meter: Option<Arc<dyn Meter>>,
+    pub(super) is_atomic: bool,
     pub(super) has_streams: bool,
     pub(super) exposed_streams: BTreeSet<String>,
     /// By the rules of the last slot passed. It is only a hint.
@@ -128,6 +130,7 @@ impl ExecutionQueue {
             cuts: 0,
             acting: false,
             meter: None,
+            is_atomic: false,
             has_streams: false,
             exposed_streams: BTreeSet::new(),
             is_state_full: false,
@@ -187,7 +190,7 @@ impl ExecutionQueue {
         let known = running.activity.take().filter(|activity| activity.block() == block);
         let pending = &running.pending;
         let new = || {
-            let activity = Activity::new(block, Arc::clone(pending), open.may(&pending.place));
+            let activity = Activity::new(block, Arc::clone(pending), open.may(&pending.place), open.room());
             self.meter.iter().for_each(|meter| activity.note_start(&**meter));
             activity
         };
@@ -213,7 +216,8 @@ impl ExecutionQueue {
         self.joins(parent);
         let open = self.block_of(parent).map(|index| &mut self.open[index]);
         let may = open.as_ref().map_or(May::NotBegin, |open| open.may(&pending.place));
-        let activity = Activity::new(block, Arc::new(pending), may);
+        let activity =
+            Activity::new(block, Arc::new(pending), may, open.as_ref().and_then(|open| open.room()));
         if let Some(open) = open {
             open.activities.push(Arc::clone(&activity));
         }
@@ -261,14 +265,15 @@ impl ExecutionQueue {
         if let Some(slot) = running.block.filter(|_| running.restores == self.restores) {
             let (part, place) = (running.part, running.pending.place.clone());
             let activity = running.activity.take().filter(|_| !matches!(part, Part::Inner));
-            let index = self.place_of(slot);
+            let (index, has_room) = (self.place_of(slot), activity.as_ref().is_some_and(|it| it.has_room()));
             if let Some(activity) = activity {
                 outcome = activity.conclude(outcome);
                 activity.note_outcome(&outcome);
                 self.meter.iter().for_each(|meter| activity.report(&**meter, &outcome));
                 self.open[index].activities.push(activity);
             }
-            self.open[index].note(part, place, outcome);
+            let kept = if has_room { Kept::Always } else { Kept::IfRoom };
+            self.open[index].note(part, place, outcome, kept);
         }
         self.leaves(ticket);
         self.gone(ticket);
@@ -470,6 +475,10 @@ impl ExecutionQueue {
         let times = |position| Some(Times { decided: time, deadline: deadlines.get(&position).copied() });
         let place = |position| Place { slot, position, path: Vec::new(), history: seed };
         let mut open = OpenSlot::new(slot, time, commands.len(), self.slot_reply_bytes_max.into(), stops);
+        // The commands of other slots change the size of the timers meanwhile, unless the slot is tentative.
+        let state_bytes_max = if is_tentative { supervision.state_bytes_max } else { 0 };
+        open.room =
+            self.is_atomic.then(|| Arc::new(Room::new(self.slot_reply_bytes_max.into(), state_bytes_max)));
         open.is_replay = rules.is_replay;
         open.awaited_end = is_tentative.then_some(coverage);
         open.paused.extend(supervision.paused.iter().map(|(scope, _)| scope.clone()));

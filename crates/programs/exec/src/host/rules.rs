@@ -61,4 +61,7 @@ pub struct Supervision {
     /// Timers in these scopes wait, each until an agreed time. A waiting command that would rerun ends with
     /// [`ReadsOnly`](super::CommandFault::ReadsOnly), the fault of all commands that are not allowed.
     pub paused: Vec<(Scope, Timestamp)>,
+    /// Once the state exceeds this size, no atomic command of a tentative slot grows it, unless it
+    /// [frees space](crate::Application::frees_space). 0 for no limit.
+    pub state_bytes_max: u64,
 }

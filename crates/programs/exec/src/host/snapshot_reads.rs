@@ -115,7 +115,7 @@ impl<A: Application> Source<A> {
         let ranges = (self.ranges == Ranges::Recorded).then(ReadRanges::default);
         let reading = Arc::new(Reading { abandoned: OnceLock::new() });
         let context = pending.context(self.time, reading.clone());
-        let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited);
+        let activity = Activity::new(pending.place.slot, Arc::new(pending), May::Unlimited, None);
         self.meter.iter().for_each(|meter| activity.note_start(&**meter));
         let outcome = caught(self.attempt(&context, &activity, ranges.clone())).await;
         let outcome = reading.abandoned.get().copied().map_or(outcome, Err).map(|it| activity.conclude(it));

@@ -204,3 +204,11 @@ fn a_strict_program_refuses_a_nested_field_that_no_fitting_schema_knows() {
         assert_eq!(strict.check(words.as_bytes(), Origin::Program), Ok(()));
     }
 }
+
+#[test]
+fn a_word_for_a_decimal_keeps_its_scale() {
+    let decimal = r#"{"anyOf": [{"type": "number", "minimum": 0}, {"type": "string", "format": "decimal"}]}"#;
+    let commands = vec![command("pay EXACT ROUGH", &[decimal, r#"{"type": ["number", "string"]}"#])];
+    let commands = Commands::new(Declaration { commands, ..Declaration::default() }).unwrap();
+    assert_eq!(shown(&commands, "pay 10.50 10.50", Rules::Client), r#"{"exact":"10.50","rough":10.5}"#);
+}

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Check, list};
+use super::{Check, Schemas, list};
 use crate::json::Json;
 
 /// Each name with its set, and its words in a refusal. A number is an integer or a fraction.
@@ -82,6 +82,17 @@ impl Check<'_> {
         let unions = ["anyOf", "oneOf"]
             .map(|keyword| list(schema, keyword).iter().map(|branch| self.types(branch)).reduce(Types::or));
         unions.into_iter().chain([values]).flatten().fold(types, Types::and)
+    }
+}
+
+impl Schemas {
+    /// Whether a schema, its target or one of their choices has the format `decimal`.
+    pub(crate) fn is_decimal(&self, schema: &Json) -> bool {
+        let has_format = |schema: &Json| schema.get("format").and_then(Json::text) == Some("decimal");
+        let with_choices =
+            |schema| ["anyOf", "oneOf"].into_iter().flat_map(move |it| list(schema, it)).chain([schema]);
+        let targets = with_choices(schema).filter_map(|choice| self.target(choice));
+        targets.chain([schema]).flat_map(with_choices).any(has_format)
     }
 }
 

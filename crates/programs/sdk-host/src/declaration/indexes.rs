@@ -2,8 +2,9 @@
 
 use smr_proto::v1::container::Kind;
 use smr_proto::v1::index::Order;
-use smr_proto::v1::{Container, Declaration, Index};
-use smr_state::{INDEXES_NEED_ATOMIC, IndexDefinition, JsonField, TextOrder};
+use smr_proto::v1::{self, Container, Declaration, Index};
+use smr_schema::json::Json;
+use smr_state::{FieldDefault, INDEXES_NEED_ATOMIC, IndexDefinition, JsonField, TextOrder};
 
 use super::check_name;
 use crate::limits::{INDEX_FIELDS_MAX, INDEXES_MAX, POINTER_BYTES_MAX};
@@ -27,7 +28,7 @@ pub(crate) fn definitions(table: &Container) -> Result<Vec<IndexDefinition>, Str
 
 fn definition(
     table: &Container,
-    Index { name, fields, unique, orders }: &Index,
+    Index { name, fields, unique, orders, defaults }: &Index,
 ) -> Result<IndexDefinition, String> {
     check_name(name)?;
     if table.kind() != Kind::Table || !table.json {
@@ -46,8 +47,9 @@ fn definition(
         return Err("it needs one order for each field, or none".to_owned());
     }
     let orders = orders.iter().copied().chain(std::iter::repeat(Order::Bytes.into()));
-    let fields =
-        fields.iter().zip(orders).map(|(pointer, order)| field(pointer, order)).collect::<Result<_, _>>()?;
+    let fields = fields.iter().zip(orders).map(|(pointer, order)| field(pointer, order));
+    let mut fields = fields.collect::<Result<Vec<_>, _>>()?;
+    defaults.iter().try_for_each(|default| add_default(&mut fields, default))?;
     Ok(IndexDefinition { table: table.name.clone(), name: name.clone(), is_unique: *unique, fields })
 }
 
@@ -66,7 +68,23 @@ fn field(pointer: &str, order: i32) -> Result<JsonField, String> {
         Order::Time => TextOrder::Time,
         Order::Number => TextOrder::Number,
     };
-    Ok(JsonField { pointer: pointer.to_owned(), order })
+    Ok(JsonField { pointer: pointer.to_owned(), order, defaults: Vec::new() })
+}
+
+/// All builds of a program must get the same definition, so it has the stored form of the value.
+fn add_default(fields: &mut [JsonField], declared: &v1::Default) -> Result<(), String> {
+    let JsonField { pointer, defaults, .. } =
+        fields.get_mut(declared.field as usize).ok_or("a default belongs to no field")?;
+    let (depth, replaces_null) = (declared.depth as usize, declared.replaces_null);
+    let place = defaults.binary_search_by_key(&depth, |default| default.depth).err();
+    let place = place.filter(|_| depth < pointer.matches('/').count());
+    let place = place.ok_or_else(|| format!("`{pointer}` takes one default for each of its tokens"))?;
+    let value = declared.value.as_ref().map(|value| Json::parse(value.as_bytes())).transpose();
+    let value = value.map_err(|why| format!("the default of `{pointer}` is no JSON: {why}"))?;
+    if value != Some(Json::Null) {
+        defaults.insert(place, FieldDefault { depth, replaces_null, value: value.map(|it| it.to_string()) });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

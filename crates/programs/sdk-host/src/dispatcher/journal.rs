@@ -36,7 +36,9 @@ impl Then {
     pub(super) fn of(step: &Step) -> Then {
         match (&step.end, step.operations.last()) {
             (None, Some(operation)) => Then::Asks(operation.clone()),
-            (Some(End::Reply(_) | End::Result(_) | End::Converted(_)), _) => Then::Replies,
+            (Some(End::Reply(_) | End::Text(_) | End::Data(_) | End::Result(_) | End::Converted(_)), _) => {
+                Then::Replies
+            }
             _ => Then::Fails,
         }
     }

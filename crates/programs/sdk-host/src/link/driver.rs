@@ -19,7 +19,7 @@ use tracing::warn;
 
 use super::{Poller, Progress, Purpose, Recipe};
 use crate::dispatcher::{Answer, Dispatcher, RunId, Unfit};
-use crate::limits::CRASHES_MAX;
+use crate::limits::{CRASHES_MAX, STOPPED_MAX};
 use crate::note::Note;
 use crate::process::Process;
 
@@ -66,6 +66,7 @@ pub(super) struct Driver {
     memory_for: Option<blocking::Sender<Outcome>>,
     kill_after: Option<u32>,
     poller: Poller,
+    looked_for_signals: Instant,
     /// Whether the link closes if its next process does not start.
     is_optional: bool,
     /// Processes that have ended since the host last got an answer, and why the last one did.
@@ -111,6 +112,7 @@ impl Driver {
             memory_for: None,
             kill_after: None,
             poller: Poller::Workers,
+            looked_for_signals: Instant::now(),
             fruitless: (0, String::new()),
         };
         (driver, looked)
@@ -175,6 +177,7 @@ impl Driver {
                 message = process.receive() => self.on_message(message.ok_or(Stop::StreamEnded)?)?,
                 _ = periods.tick() => {
                     self.dispatcher.on_time(PERIOD)?;
+                    self.check_signals(process)?;
                     self.show((!self.dispatcher.is_repeating()).then(|| process.id()));
                 }
             }
@@ -246,6 +249,16 @@ impl Driver {
             let (next, rest) = oneshot::channel();
             let _ = std::mem::replace(to, next).send(Ok(Progress::Preview(operations, rest)));
         }
+    }
+
+    /// A stopped process is replaced like a killed one, so its commands do not get the blame. A look reads
+    /// all of `/proc`, so it comes only once in a while.
+    fn check_signals(&mut self, process: &Process) -> Result<(), Stop> {
+        if self.dispatcher.delay() < STOPPED_MAX || self.looked_for_signals.elapsed() < STOPPED_MAX {
+            return Ok(());
+        }
+        self.looked_for_signals = Instant::now();
+        if process.is_stopped() { Err(Stop::Unfit("a signal has stopped it".to_owned())) } else { Ok(()) }
     }
 
     fn kill_if_due(&mut self) -> Result<(), Stop> {

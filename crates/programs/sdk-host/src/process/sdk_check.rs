@@ -11,7 +11,10 @@ use tokio_stream::StreamExt;
 use super::socket::Stream;
 use crate::limits::ANSWER_TIMEOUT;
 
-const VERSION: u32 = 5;
+const VERSION: u32 = 6;
+
+/// The first version that implies all that this host needs.
+const COMPLETE: u32 = 5;
 
 /// Why a program with an SDK of an earlier protocol does not start.
 pub const OUTDATED_SDK: &str = "its SDK is too old for this smrcloud: install the current SDK, build the program with \
@@ -25,7 +28,7 @@ pub(super) async fn check(declaration: &Declaration, stream: &mut Stream) -> Res
              with this smrcloud"
         ));
     }
-    let is_current = version == VERSION || keeps_fields || reads_samples && encodes_again(stream).await?;
+    let is_current = version >= COMPLETE || keeps_fields || reads_samples && encodes_again(stream).await?;
     if is_current { Ok(()) } else { Err(OUTDATED_SDK.to_owned()) }
 }
 
@@ -68,6 +71,6 @@ mod tests {
         assert_eq!(checked(sampling(), Some(End::Failure("no container".to_owned()))).await, Ok(()));
         assert_eq!(checked(of(2), None).await.unwrap_err(), OUTDATED_SDK);
         assert!(checked(sampling(), None).await.unwrap_err().contains("does not answer"));
-        assert!(checked(of(6), None).await.unwrap_err().contains("version 6"));
+        assert!(checked(of(7), None).await.unwrap_err().contains("version 7"));
     }
 }

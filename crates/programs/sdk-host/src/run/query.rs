@@ -8,14 +8,13 @@ use smr_state::{JsonRange, Paging};
 
 use super::{ENTRY_BYTES, Entries, Held, Run, at_most};
 use crate::broken::Broken;
-use crate::limits::READ_BYTES_MAX;
 
 impl Run<'_> {
     pub(super) async fn query(&mut self, of: &Entries, query: Query) -> Result<v1::Result, Broken> {
         let Query { rows, reverse, limit, cursor } = query;
-        // A page that ends at one of these bounds fails the run, so its rest need not enter memory.
-        let limit = at_most(limit).min(READ_BYTES_MAX / ENTRY_BYTES + 1);
-        let paging = Paging::new().limit(limit).bytes_max(READ_BYTES_MAX).after(Some(&cursor));
+        // A page that ends at one of these bounds exceeds the place of the run, so its rest need not enter memory.
+        let limit = at_most(limit).min(self.read.bytes_max / ENTRY_BYTES + 1);
+        let paging = Paging::new().limit(limit).bytes_max(self.read.bytes_max).after(Some(&cursor));
         let paging = if reverse { paging.backwards() } else { paging };
         let page = match rows.ok_or(Broken::Unknown)? {
             Rows::Keys(KeyRange { start, end }) => {

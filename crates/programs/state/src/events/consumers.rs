@@ -81,9 +81,11 @@ impl Log<'_> {
         self.tree.set(&key(CONSUMER, name.as_bytes()), &encode(&consumer));
     }
 
-    /// The number up to which no consumer needs the events. The first consumer may be still to come.
-    pub(super) fn acknowledged_by_all(&self) -> u64 {
-        self.consumers().map(|(_, consumer)| consumer.acknowledged).min().unwrap_or_default()
+    /// The number up to which no consumer needs the events. `None` without a consumer. One whose next event
+    /// is gone does not count, because its workers cannot continue.
+    pub(super) fn acknowledged_by_all(&self) -> Option<u64> {
+        let numbers = self.consumers().map(|(_, consumer)| consumer.acknowledged);
+        numbers.filter(|number| *number >= self.head.trimmed.number).min()
     }
 
     pub(crate) fn statuses(&self, stream: &str) -> Vec<ConsumerStatus> {

@@ -5,13 +5,10 @@
 use smr_wire::Timestamp;
 use smr_wire::stream::{ConsumerVerb, SetAside};
 
-use super::log::{ASIDE, Log, decode};
+use super::log::{ASIDE, BATCH_EVENTS_MAX, Log, decode};
 
 /// Events expire at multiples of this time, so that a busy stream needs few slots for it.
 pub(super) const STEP_MS: u64 = 1000;
-
-/// Most events of a stream that expire in one slot. Commits wait meanwhile.
-const BATCH_EVENTS_MAX: usize = 4096;
 
 #[doc(hidden)]
 impl Log<'_> {
@@ -51,7 +48,8 @@ impl Log<'_> {
     }
 
     fn consumers_that_lose_events(&self) -> Vec<String> {
-        let consumers = self.consumers().filter(|_| !self.options.awaits_consumers);
+        let consumers =
+            self.consumers().filter(|_| self.options.drops_unacknowledged || !self.options.is_readable);
         consumers.map(|(name, _)| String::from_utf8_lossy(name).into_owned()).collect()
     }
 

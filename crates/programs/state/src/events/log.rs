@@ -37,6 +37,9 @@ const EVENT_BYTES: u64 = 96;
 /// A stream trims an eighth of its bytes at once, but at most this.
 const TRIM_BYTES_MAX: u64 = 256 << 10;
 
+/// Most events that one slot removes by their age or on request. Commits wait meanwhile.
+pub(super) const BATCH_EVENTS_MAX: usize = 4096;
+
 #[doc(hidden)]
 pub struct Log<'a> {
     pub(super) tree: &'a mut Tree,
@@ -66,7 +69,7 @@ impl<'a> Log<'a> {
 
     /// `wanted` are the bytes of the last command that has tried to append, if they are known.
     pub(super) fn status(&self, stream: &str, wanted: Option<u64>) -> StreamStatus {
-        let StreamOptions { bytes_max, awaits_consumers, .. } = self.options;
+        let bytes_max = self.options.bytes_max;
         let last = || self.event(self.head.last.number).map_or(0, |(_, record)| size(&record).min(bytes_max));
         let consumers =
             Vec::from_iter(self.consumers().map(|(name, it)| (String::from_utf8_lossy(name), it)));
@@ -74,7 +77,7 @@ impl<'a> Log<'a> {
             stream: stream.to_owned(),
             bytes: self.head.bytes,
             bytes_max,
-            full: awaits_consumers && self.room_for(wanted.unwrap_or_else(last)).is_none(),
+            full: self.room_for(wanted.unwrap_or_else(last).min(bytes_max)).is_none(),
             slowest: consumers.iter().min_by_key(|(_, it)| it.acknowledged).map(|(name, _)| name.to_string()),
             deliveries: consumers.iter().map(|(name, it)| self.delivery_status(name, *it)).collect(),
         }
@@ -121,7 +124,24 @@ impl<'a> Log<'a> {
     }
 
     pub(super) fn last_trimmable(&self) -> u64 {
-        if self.options.awaits_consumers { self.acknowledged_by_all() } else { u64::MAX }
+        let StreamOptions { is_readable, awaits_first_consumer, drops_unacknowledged, .. } = self.options;
+        match self.acknowledged_by_all() {
+            _ if drops_unacknowledged || !is_readable => u64::MAX,
+            Some(number) => number,
+            None if awaits_first_consumer => 0,
+            None => u64::MAX,
+        }
+    }
+
+    /// Returns how many events it has removed.
+    pub(super) fn trim_acknowledged(&mut self) -> u64 {
+        let acknowledged = self.acknowledged_by_all().unwrap_or_default();
+        let count = acknowledged.saturating_sub(self.head.trimmed.number).min(BATCH_EVENTS_MAX as u64);
+        if count > 0 {
+            self.trim(self.head.trimmed.number + count);
+            self.store_head();
+        }
+        count
     }
 
     /// Removes the events up to the number `trimmed`. The caller stores the head.

@@ -78,8 +78,21 @@ fn an_outbox_keeps_each_event_until_all_consumers_have_it() {
 }
 
 #[test]
-fn only_the_worker_of_the_last_epoch_moves_the_cursor() {
+fn a_stream_keeps_what_a_consumer_awaits_and_trims_the_rest_on_request() {
     let stream = stream(StreamOptions::new());
+    let trim = || stream.serve(Verb::Trim, Timestamp(0), 0);
+    assert_eq!((append(&stream, 1..=5), trim()), (5, Ok(Answer::Trimmed(0))));
+    consume(&stream, "mail", 0, claim(1)).unwrap();
+    assert_eq!(append(&stream, 6..=20), 5);
+    assert!(stream.status().full);
+    consume(&stream, "mail", 0, acknowledge(1, 1, 4, None)).unwrap();
+    assert_eq!([trim(), trim()], [4, 0].map(|count| Ok(Answer::Trimmed(count))));
+    assert_eq!(read(&stream, Start::Oldest).unwrap().after, cursor(1..=4));
+}
+
+#[test]
+fn only_the_worker_of_the_last_epoch_moves_the_cursor() {
+    let stream = stream(StreamOptions::new().drops_unacknowledged());
     append(&stream, 1..=5);
     let lease = |epoch, last| Ok(Answer::Lease(Lease { epoch, cursor: cursor(1..=last) }));
     for (now, verb, expected) in [
@@ -105,7 +118,7 @@ fn only_the_worker_of_the_last_epoch_moves_the_cursor() {
 
 #[test]
 fn an_event_that_is_set_aside_outlasts_the_trimming_until_it_is_cleared() {
-    let stream = stream(StreamOptions::new());
+    let stream = stream(StreamOptions::new().drops_unacknowledged());
     append(&stream, 1..=3);
     for name in ["c", "c2"] {
         consume(&stream, name, 0, claim(1)).unwrap();
@@ -142,7 +155,7 @@ fn left_at(stream: &Shared, now: u64) -> (usize, u32, Option<Timestamp>) {
 
 #[test]
 fn events_and_their_copies_expire_in_the_second_after_their_greatest_age() {
-    let stream = aging(StreamOptions::new());
+    let stream = aging(StreamOptions::new().drops_unacknowledged());
     assert_eq!(left_at(&stream, 5999), (3, 1, Some(Timestamp(6000))));
     assert_eq!(left_at(&stream, 6000), (0, 0, None));
     assert_eq!(read(&stream, Start::After(cursor(1..=3))).unwrap().last, 3);
@@ -151,7 +164,7 @@ fn events_and_their_copies_expire_in_the_second_after_their_greatest_age() {
 
 #[test]
 fn an_event_that_awaits_a_consumer_outlasts_its_greatest_age() {
-    let stream = aging(StreamOptions::new().until_acknowledged());
+    let stream = aging(StreamOptions::new());
     assert_eq!(left_at(&stream, 6000), (2, 1, None));
     consume(&stream, "mail", 0, acknowledge(1, 1, 3, None)).unwrap();
     assert_eq!(left_at(&stream, 6000), (0, 1, None));

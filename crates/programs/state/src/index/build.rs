@@ -10,7 +10,7 @@ use super::layout::{Change, Layout};
 use crate::index_definition::IndexError;
 use crate::migration_report::counted;
 use crate::shown::shown;
-use crate::stripes::{Indexed, rows_with, split};
+use crate::stripes::{Indexed, exclusive_fields, rows_with};
 use crate::tree::Tree;
 
 /// Most pairs of duplicates that an error names.
@@ -37,7 +37,7 @@ impl Build {
         self.entries = self.layout.apply(&changes);
         if index.definition.is_unique {
             let is_duplicate = |fields: &[u8]| rows_with(&self.entries, fields).nth(1).is_some();
-            let added = changes.iter().filter_map(|(key, value)| Some(split(key, value.as_ref()?).0));
+            let added = changes.iter().filter_map(|(key, value)| exclusive_fields(key, value.as_ref()?));
             self.duplicates.retain(|fields| is_duplicate(fields));
             self.duplicates.extend(added.filter(|fields| is_duplicate(fields)).map(<[u8]>::to_vec));
         }

@@ -49,7 +49,7 @@ impl<F: Key, K, V> Index<F, K, V> {
         self.within(beginning_with(&escaped(&prefix.prefix_bytes(), 0)))
     }
 
-    /// The rows with fields in `range`.
+    /// The rows with fields in `range`. Without a start, it leaves out those whose first field is `None`.
     pub fn range<Q: KeyBytes<Of = F> + ?Sized>(&self, range: impl RangeBounds<Q>) -> Query<'_, K, V> {
         let before = |fields: &Q| pair(&fields.key_bytes(), &[]);
         // The least encoding above that of `fields`.
@@ -57,7 +57,7 @@ impl<F: Key, K, V> Index<F, K, V> {
         let start = match range.start_bound() {
             Included(fields) => Included(before(fields)),
             Excluded(fields) => Included(after(fields)),
-            Unbounded => Unbounded,
+            Unbounded => Included(F::AFTER_NONE.to_vec()),
         };
         let end = match range.end_bound() {
             Included(fields) => Excluded(after(fields)),
@@ -119,7 +119,7 @@ impl<K: Key, V: Value> Query<'_, K, V> {
     /// # Errors
     /// The cursor or the limit is not valid.
     pub async fn page(self, paging: Paging<'_>) -> Result<Page<K, V>, PagingError> {
-        let range = paging.rest(&self.index.entries.name, self.range)?;
+        let range = paging.rest(&self.index.cursor_name, self.range)?;
         Ok(Query { range, ..self }.read(paging).await)
     }
 
@@ -128,7 +128,7 @@ impl<K: Key, V: Value> Query<'_, K, V> {
         let transaction = table.transaction().expect(INDEXES_NEED_ATOMIC);
         transaction.prepare_query(table);
         transaction.lock_range(container, &self.range).await;
-        let entries = transaction.index_entries(container, self.range, paging);
+        let entries = transaction.index_entries(self.index, self.range, paging);
         let keys = Vec::from_iter(entries.rows.iter().map(|(key, value)| split(key, value).1));
         // A write that keeps the fields locks no entry of the index.
         transaction.lock_or_escalate(table, &keys).await;
@@ -138,7 +138,7 @@ impl<K: Key, V: Value> Query<'_, K, V> {
         };
         let rows = paging.fill(&mut keys.into_iter().map(row));
         let is_cut = rows.len() < entries.rows.len();
-        let cut = is_cut.then(|| paging.cursor(&container.name, &entries.rows[rows.len() - 1].0));
+        let cut = is_cut.then(|| paging.cursor(&self.index.cursor_name, &entries.rows[rows.len() - 1].0));
         Page { rows, cursor: cut.or(entries.cursor) }
     }
 }

@@ -142,6 +142,24 @@ impl State {
     }
 }
 
+#[doc(hidden)]
+impl Stored {
+    /// The state in `chunks` without its indexes of JSON that lack rows, so that its program builds them
+    /// again. `None` if it has no such index.
+    pub fn without_partial_indexes(chunks: &[Chunk]) -> Option<Stored> {
+        let definition =
+            |container: &str| IndexDefinition::of_container(container).filter(|it| !it.fields.is_empty());
+        read_head(chunks).ok()?.tables.iter().find_map(|head| definition(&head.name))?;
+        let mut stored = Stored::read(chunks).ok()?;
+        let count =
+            |container: &str| stored.trees(container).iter().map(|tree| tree.load().entries).sum::<u64>();
+        let is_partial = |name: &&Arc<str>| definition(name).is_some_and(|it| count(name) < count(&it.table));
+        let partial = Vec::from_iter(stored.tables.keys().filter(is_partial).cloned());
+        stored.tables.retain(|name, _| !partial.contains(name));
+        (!partial.is_empty()).then_some(stored)
+    }
+}
+
 impl Indexed {
     fn gives(&self, rows: &[Tree], entries: &Tree, on_batch: &dyn Fn()) -> bool {
         let mut found = 0;

@@ -1,9 +1,10 @@
 //! Indexes of JSON values: the fields of a row, and the keys of a query.
 
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 
-use super::scalar::{TextOrder, encode, text_prefix};
-use super::{Fields, IndexDefinition, IndexError, Reason};
+use super::scalar::{AFTER_NULL, NULL, TextOrder, encode, text_prefix};
+use super::{Encoded, Fields, IndexDefinition, IndexError, Reason};
 use crate::key_range::{Interval, beginning_with};
 
 /// A field of an index.
@@ -13,12 +14,25 @@ pub struct JsonField {
     pub pointer: String,
     /// A row with text of another form is sorted by the bytes of that text.
     pub order: TextOrder,
+    /// By ascending depth. Without one, a missing field is null.
+    pub defaults: Vec<FieldDefault>,
+}
+
+/// What a program reads in a field if a row lacks that field, or one of its parents.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FieldDefault {
+    /// How many tokens of the pointer the row has.
+    pub depth: usize,
+    /// Whether a stored null is read in the same way.
+    pub replaces_null: bool,
+    /// JSON text. `None` if the program computes it, so that no index can have it.
+    pub value: Option<String>,
 }
 
 /// The rows that meet all of these conditions. Values are JSON text.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct JsonRange {
-    /// The values of the first fields.
+    /// The values of the first fields. Only these may be null, and the other conditions leave nulls out.
     pub equal: Vec<String>,
     /// The least value of the next field.
     pub start: Option<String>,
@@ -44,7 +58,8 @@ impl JsonRange {
         let field = |at: usize| fields.get(at).ok_or(Reason::TooManyFields);
         let (mut equal, next) = (Vec::new(), || field(self.equal.len()));
         for (at, value) in self.equal.iter().enumerate() {
-            equal.extend(field(at)?.of_query(value)?);
+            let field = field(at)?;
+            equal.extend(if value.trim_ascii() == "null" { NULL.to_vec() } else { field.of_query(value)? });
         }
         let mut prefix = equal.clone();
         if let Some(text) = &self.starts_with {
@@ -55,8 +70,9 @@ impl JsonRange {
         }
         let key = |value: &str| Ok([&equal[..], &next()?.of_query(value)?].concat());
         let Interval { start, end } = Interval::of(&beginning_with(&prefix));
+        let after_null = self.end.is_some().then(|| [&equal[..], AFTER_NULL].concat());
         Ok(Interval {
-            start: start.max(self.start.as_deref().map(key).transpose()?.unwrap_or_default()),
+            start: start.max(self.start.as_deref().map(key).transpose()?.or(after_null).unwrap_or_default()),
             end: end.into_iter().chain(self.end.as_deref().map(key).transpose()?).min(),
         })
     }
@@ -77,6 +93,28 @@ impl JsonField {
         encoded.ok_or_else(|| self.must_be("text, a number or a boolean"))
     }
 
+    /// The text of this field as the program reads it. `None` for null.
+    fn within<'a>(&'a self, row: &'a [u8], path: &[String]) -> Result<Option<&'a [u8]>, Reason> {
+        let mut json = row;
+        for (depth, token) in path.iter().enumerate() {
+            let default = self.defaults.iter().find(|default| default.depth == depth);
+            match (child(json, token), default) {
+                (None, Some(default))
+                | (Some(b"null"), Some(default @ FieldDefault { replaces_null: true, .. })) => {
+                    json = default
+                        .value
+                        .as_ref()
+                        .ok_or_else(|| Reason::Computed(self.pointer.clone()))?
+                        .as_bytes();
+                    break;
+                }
+                (None | Some(b"null"), _) => return Ok(None),
+                (Some(member), _) => json = member,
+            }
+        }
+        Ok(Some(json).filter(|json| *json != b"null"))
+    }
+
     fn must_be(&self, wanted: &'static str) -> Reason {
         Reason::Field { pointer: self.pointer.clone(), wanted }
     }
@@ -90,14 +128,13 @@ pub(crate) fn fields(fields: &[JsonField]) -> Fields {
     Box::new(move |_, value| {
         // A table stores the length before the bytes of a value.
         let row = value.get(size_of::<u32>()..).ok_or(Reason::Types)?.trim_ascii();
-        let (mut encoded, mut is_complete) = (Vec::new(), true);
+        let mut encoded = Encoded { bytes: Vec::new(), has_null: false };
         for (field, path) in &fields {
-            match path.iter().try_fold(row, |json, token| child(json, token)) {
-                None | Some(b"null") => is_complete = false,
-                Some(json) => encoded.extend(field.of_row(json)?),
-            }
+            let json = field.within(row, path)?;
+            encoded.has_null |= json.is_none();
+            encoded.bytes.extend(json.map_or(Ok(NULL.to_vec()), |json| field.of_row(json))?);
         }
-        Ok(is_complete.then_some(encoded))
+        Ok(Some(encoded))
     })
 }
 
@@ -131,11 +168,14 @@ mod tests {
     use super::*;
 
     fn declared(pointers: &[&str]) -> Vec<JsonField> {
-        pointers.iter().map(|it| JsonField { pointer: (*it).to_owned(), order: TextOrder::Bytes }).collect()
+        pointers
+            .iter()
+            .map(|it| JsonField { pointer: (*it).to_owned(), order: TextOrder::Bytes, defaults: Vec::new() })
+            .collect()
     }
 
     fn encoded(pointers: &[&str], row: &str) -> Result<Option<Vec<u8>>, Reason> {
-        fields(&declared(pointers))(b"key", &smr_wire::encode(&row))
+        Ok(fields(&declared(pointers))(b"key", &smr_wire::encode(&row))?.map(|encoded| encoded.bytes))
     }
 
     #[test]
@@ -147,15 +187,15 @@ mod tests {
             assert_eq!(encoded(&[pointer], row), Ok(encode(json.as_bytes(), TextOrder::Bytes)), "{pointer}");
         }
         for pointer in ["/l", "/none", "/none/a", "/a/0", "/in/l/2", "/in/none"] {
-            assert_eq!(encoded(&["/a", pointer], row), Ok(None), "{pointer}");
+            assert_eq!(encoded(&[pointer], row), Ok(Some(NULL.to_vec())), "{pointer}");
         }
         assert!(matches!(encoded(&["/none", "/in"], row), Err(Reason::Field { .. })));
     }
 
     #[test]
     fn a_range_has_the_rows_that_meet_all_its_conditions() {
-        let rows =
-            [r#"[1,"a"]"#, r#"[1,"an"]"#, r#"[1,"ann"]"#, r#"[1,"b"]"#, r#"[10,"an"]"#, r#"[-1,"an"]"#];
+        let rows = r#"[1,"a"] [1,"an"] [1,"ann"] [1,"b"] [10,"an"] [-1,"an"] [7,null] [7] [null,"a"]"#;
+        let rows = Vec::from_iter(rows.split(' '));
         let select = |equal: &[&str], conditions: [&str; 3]| {
             let [start, end, starts_with] = conditions.map(|it| (!it.is_empty()).then(|| it.to_owned()));
             let equal = equal.iter().map(|it| (*it).to_owned()).collect();
@@ -169,9 +209,49 @@ mod tests {
         assert_eq!(select(&["1", "\"an\""], ["", "", ""]), Ok(vec![1]));
         assert_eq!(select(&["1"], ["\"a\"", "\"c\"", "an"]), Ok(vec![1, 2]));
         assert_eq!(select(&["1"], ["\"an\"", "\"b\"", ""]), Ok(vec![1, 2]));
-        assert_eq!(select(&[], ["2", "", ""]), Ok(vec![4]));
+        assert_eq!(select(&[], ["2", "", ""]), Ok(vec![4, 6, 7]));
+        assert_eq!(select(&[], ["", "1", ""]), Ok(vec![5]));
+        assert_eq!(
+            [select(&["7"], ["", "", ""]), select(&["7", "null"], ["", "", ""])],
+            [Ok(vec![6, 7]), Ok(vec![6, 7])]
+        );
+        assert_eq!(select(&["7"], ["false", "", ""]), Ok(vec![]));
+        assert_eq!(select(&["null"], ["", "", "a"]), Ok(vec![8]));
         assert_eq!(select(&[], ["10", "1", ""]), Ok(vec![]));
         assert_eq!(select(&["1", "2"], ["3", "", ""]), Err(Reason::TooManyFields));
-        assert!(matches!(select(&["null"], ["", "", ""]), Err(Reason::Field { .. })));
+        assert!(matches!(select(&[], ["null", "", ""]), Err(Reason::Field { .. })));
+    }
+
+    #[test]
+    fn a_row_without_a_field_has_the_default_of_the_first_token_that_it_lacks() {
+        let default = |depth, value: Option<&str>| FieldDefault {
+            depth,
+            replaces_null: depth == 1,
+            value: value.map(str::to_owned),
+        };
+        let of = |defaults, row: &str| {
+            let field = JsonField { defaults, ..declared(&["/home/city"]).remove(0) };
+            Ok(fields(&[field])(b"key", &smr_wire::encode(&row))?.map(|encoded| encoded.bytes))
+        };
+        for (row, read) in [
+            ("{}", "1"),
+            (r#"{"home":{}}"#, "2"),
+            (r#"{"home":{"city":null}}"#, "2"),
+            (r#"{"home":{"city":3}}"#, "3"),
+            (r#"{"home":null}"#, "null"),
+        ] {
+            assert_eq!(
+                of(vec![default(0, Some("1")), default(1, Some("2"))], row),
+                encoded(&[""], read),
+                "{row}"
+            );
+        }
+        assert_eq!(of(vec![default(0, None)], "{}"), Err(Reason::Computed("/home/city".into())));
+    }
+
+    #[test]
+    fn bytes_sort_like_the_text_that_has_them() {
+        assert_eq!(encoded(&[""], r#"{"base64":"YW5u"}"#), encoded(&[""], r#""ann""#));
+        assert!(encoded(&[""], r#"{"base64":"/w=="}"#).unwrap() > encoded(&[""], r#""é""#).unwrap());
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! States hold these bytes, so no library parses numbers or times here: its next version might take others.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 
 use crate::key::{escaped, pair};
@@ -29,7 +30,20 @@ enum Tag {
     Text,
 }
 
-/// `None` unless `json` is a boolean, a number, or text of the form that `order` needs.
+/// It sorts first.
+pub(super) const NULL: &[u8] = &[0];
+
+/// No other value sorts before it.
+pub(super) const AFTER_NULL: &[u8] = &[Tag::False as u8];
+
+/// Bytes in JSON. They sort like the text that has them.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Binary {
+    base64: String,
+}
+
+/// `None` unless `json` is a boolean, a number, bytes, or text of the form that `order` needs.
 pub(super) fn encode(json: &[u8], order: TextOrder) -> Option<Vec<u8>> {
     match json {
         b"false" => Some(vec![Tag::False as u8]),
@@ -37,13 +51,22 @@ pub(super) fn encode(json: &[u8], order: TextOrder) -> Option<Vec<u8>> {
         [b'"', ..] => {
             let text: String = serde_json::from_slice(json).ok()?;
             match order {
-                TextOrder::Bytes => Some([&[Tag::Text as u8], &pair(text.as_bytes(), &[])[..]].concat()),
+                TextOrder::Bytes => Some(bytes(text.as_bytes())),
                 TextOrder::Time => time(&text),
                 TextOrder::Number => number(&text),
             }
         }
+        [b'{', ..] => {
+            let Binary { base64 } =
+                serde_json::from_slice(json).ok().filter(|_| order == TextOrder::Bytes)?;
+            Some(bytes(&BASE64_STANDARD.decode(base64).ok()?))
+        }
         _ => number(str::from_utf8(json).ok()?),
     }
+}
+
+fn bytes(text: &[u8]) -> Vec<u8> {
+    [&[Tag::Text as u8], &pair(text, &[])[..]].concat()
 }
 
 /// The bytes with which the encodings of all texts with this prefix begin.

@@ -13,7 +13,7 @@ use crate::index_definition::IndexError;
 use crate::key_range::{EVERYTHING, KeyRange, beginning_with};
 use crate::paging::{Page, Paging};
 use crate::scan::Scan;
-use crate::stripes::{IndexEntry, Indexed, Stripes, split};
+use crate::stripes::{IndexEntry, Indexed, Stripes, exclusive_fields};
 
 /// Most rows that a query locks one by one. For more it locks the table, which costs the scheduler less.
 const LOCKED_ROWS_MAX: usize = 4096;
@@ -55,12 +55,12 @@ impl Transaction {
     /// One page of the entries in a locked range of an index.
     pub(crate) fn index_entries(
         &self,
-        container: &Arc<Stripes>,
+        index: &Indexed,
         range: KeyRange,
         paging: Paging<'_>,
     ) -> Page<Vec<u8>, [u8; 2]> {
-        let (trees, written) = (self.trees(container), self.written(container, &range));
-        paging.of_any_size().page(&container.name, Scan::new(&trees, Some(written), range))
+        let (trees, written) = (self.trees(&index.entries), self.written(&index.entries, &range));
+        paging.of_any_size().page(&index.cursor_name, Scan::new(&trees, Some(written), range))
     }
 
     pub(crate) async fn lock_or_escalate(&self, table: &Arc<Stripes>, keys: &[&[u8]]) {
@@ -119,7 +119,9 @@ impl Used {
     /// Replaces an entry of an index.
     fn replace(&mut self, index: &Indexed, [old, new]: [Option<IndexEntry>; 2]) {
         if index.definition.is_unique {
-            self.unique_fields.extend(old.iter().chain(&new).map(|it| split(&it.key, &it.value).0.to_vec()));
+            self.unique_fields.extend(
+                old.iter().chain(&new).filter_map(|it| Some(exclusive_fields(&it.key, &it.value)?.to_vec())),
+            );
         }
         let entries = &mut Arc::make_mut(&mut self.written).entries;
         entries.extend(old.map(|old| (old.key, None)));
@@ -131,7 +133,7 @@ impl Changed {
     fn adds_duplicate(&self) -> bool {
         let trees = self.index.entries.unordered();
         let mut added =
-            self.written.entries.iter().filter_map(|(key, value)| Some(split(key, value.as_ref()?).0));
+            self.written.entries.iter().filter_map(|(key, value)| exclusive_fields(key, value.as_ref()?));
         added.any(|fields| {
             let written = Some(Arc::clone(&self.written));
             Scan::<Vec<u8>, [u8; 2]>::new(&trees, written, beginning_with(fields)).nth(1).is_some()

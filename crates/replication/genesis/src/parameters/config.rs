@@ -78,8 +78,9 @@ pub struct Config {
     /// time. The service purges itself after each third of it in which it has changed, and idempotency keys
     /// keep their replies for at least a third. 2 min to 10 years.
     pub erasure_ms: u64,
-    /// Most bytes of replies in a slot, and of repeated replies as much again. Beyond that, the largest ones
-    /// become certified faults. At least `reply_bytes_max`.
+    /// Most bytes of replies in a slot, and of repeated replies as much again. Beyond that, atomic commands
+    /// run in a later slot, and the largest other replies become certified faults. At least
+    /// `reply_bytes_max`.
     pub slot_reply_bytes_max: u32,
     /// Most blocks of replies that a replica stores for repeated requests.
     pub blocks_kept: u32,

@@ -159,7 +159,12 @@ impl Meter for CommandMeter {
     }
 
     fn failed(&self, command: Failed<'_>) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).write(command);
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).write("a command failed", command);
+    }
+
+    fn refused(&self, command: Failed<'_>) {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.write("a timer or spawned command was refused, and does not run again", command);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Writes why a command has failed to the log, once.
+//! Writes why a command has failed, or why a timer was refused, to the log, once.
 //!
 //! ```text
 //!   WARN application: a command failed verb=deposit slot=12
@@ -24,9 +24,9 @@ impl FailureLog {
         self.replayed = self.replayed.max(slot);
     }
 
-    pub(super) fn write(&self, Failed { word, slot, traceback, .. }: Failed<'_>) {
+    pub(super) fn write(&self, what: &str, Failed { word, slot, traceback, .. }: Failed<'_>) {
         if slot > self.replayed {
-            warn!(target: "application", verb = %word, slot = slot.0, "a command failed");
+            warn!(target: "application", verb = %word, slot = slot.0, "{what}");
             // The bar keeps the application's text from imitating an entry.
             abridged(traceback).iter().for_each(|line| warn!(target: "application", "| {line}"));
         }

@@ -31,7 +31,7 @@ pub(crate) fn times(thread: u32) -> Option<ThreadTimes> {
     let [ran, waited] = ran_and_waited(thread)?;
     let state = match Stat::of_thread(thread)?.state {
         State::Runnable => ThreadState::Runnable,
-        State::AwaitsDisk | State::Stopped => ThreadState::Halted,
+        State::AwaitsDisk | State::Stopped | State::Traced => ThreadState::Halted,
         State::Sleeping | State::Exited => ThreadState::Sleeping,
     };
     (!ran.is_zero()).then_some(ThreadTimes { state, ran, waited })

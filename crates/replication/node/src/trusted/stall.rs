@@ -39,7 +39,7 @@ impl Stall {
 
 /// Whether a process is stopped by a signal or a debugger.
 fn is_stopped(pid: u32) -> bool {
-    Stat::of(pid).is_some_and(|stat| stat.state == State::Stopped)
+    Stat::of(pid).is_some_and(|stat| matches!(stat.state, State::Stopped | State::Traced))
 }
 
 /// Measures for how long a trusted core has owed answers without giving any.

@@ -33,6 +33,7 @@ use self::deferral::Deferral;
 use self::doubt::Doubts;
 pub use self::doubt::{Doubt, Mistake, Observed, SUSPECTS_MAX, Suspect};
 pub use self::faults::{Entry, FaultKind, ProgramFault};
+pub(crate) use self::quarantine::Callers;
 pub use self::quarantine::Quarantines;
 pub use self::release::Interrupted;
 use self::repairs::Repairs;
@@ -222,6 +223,13 @@ impl Confirmation {
         }
         (self.confirmed, self.doubts) = (confirm.digest, Doubts::default());
         (self.failures, self.unjudged_ms) = (self.failures.saturating_sub(1), 0);
+        if self.quarantines.struck().next().is_some() {
+            for Open { started, .. } in self.open.range(..count) {
+                for command in started.commands().filter(|command| command.callers() == Callers::Many) {
+                    self.quarantines.succeed(command.caller, &command.bytes, started.time);
+                }
+            }
+        }
         Some(self.open.drain(..count).map(|open| open.slot).zip(results.iter().copied()).collect())
     }
 

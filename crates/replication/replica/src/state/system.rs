@@ -213,9 +213,14 @@ impl SystemState {
         true
     }
 
-    /// Advances with the agreed time, and never goes back. Idempotency keys age by it.
+    /// Advances with the agreed time, and never goes back. Idempotency keys and envelopes age by it.
     pub(crate) fn steady_time(&self) -> Timestamp {
-        self.time.plus_ms(self.timers.set_back_ms)
+        self.steady(self.time)
+    }
+
+    /// The steady time at which the agreed time will be `agreed`.
+    pub(crate) fn steady(&self, agreed: Timestamp) -> Timestamp {
+        agreed.plus_ms(self.timers.set_back_ms)
     }
 
     /// Adds the replies of an executed slot.

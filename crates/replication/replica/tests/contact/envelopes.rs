@@ -2,9 +2,10 @@
 
 use smr_exec::{HostCommand, LateOutcome};
 use smr_replica::NewPolicy;
+use smr_replica::orders::time::SetTime;
 use smr_wire::idempotency::{IdempotencyKey, KEY_REUSED, freed_by};
 use smr_wire::web::{
-    Bound, Content, Denial, Envelope, Identity, LIFE_MS_MAX, Once, Reason, Sealed, Sender, Visitor,
+    Bound, Content, Denial, Envelope, Identity, LIFE_MS_MAX, Once, Reason, Sealed, Sender, Standing, Visitor,
     sign_in_nonce,
 };
 use smr_wire::{ReplyProof, ServiceId};
@@ -154,6 +155,29 @@ fn a_payment_runs_once_however_long_the_gateway_repeats_it_and_keys_belong_to_th
     assert_eq!(gateway.relay(&pay), paid);
     gateway.bench.clock = pay.envelope.not_after;
     assert_eq!((gateway.denial(&pay), gateway.runs()), (Some(Reason::Clock), 2));
+}
+
+#[test]
+fn no_envelope_becomes_valid_again_when_the_time_is_set_back() {
+    let mut gateway = Gateway::new(Config::default());
+    let (right, anonymous) = (gateway.bench.clock, Sender::Anonymous(key(ANN).public()));
+    let pay = |gateway: &Gateway, name, time: Timestamp| {
+        let envelope = gateway.call(ANN, Some(once(name)), "pay").envelope;
+        Envelope { sender: anonymous, not_after: time.plus_ms(60_000), ..envelope }.seal(&key(ANN))
+    };
+    let first = pay(&gateway, "a", right);
+    assert_eq!(gateway.denial(&first), None);
+    gateway.bench.clock = right.plus_ms(3_600_000);
+    assert_eq!(gateway.denial(&first), Some(Reason::Clock));
+    gateway.bench.clock = right.plus_ms(1);
+    gateway.bench.handle(Event::Order(SetTime::sign(&key(ADMINISTRATOR), gateway.service, 1, right).into()));
+    assert!(gateway.bench.replica.system().time < first.envelope.not_after);
+    gateway.session = gateway.bench.open();
+    assert_eq!(gateway.denial(&first), Some(Reason::Clock));
+    let status = Envelope { sender: anonymous, ..gateway.envelope(ANN, Content::Status) }.seal(&key(ANN));
+    let Outcome::Answer(standing) = gateway.relay(&status) else { panic!("no standing") };
+    let Standing { time, .. } = borsh::from_slice(&standing).unwrap();
+    assert_eq!((gateway.denial(&pay(&gateway, "b", time)), gateway.runs()), (None, 2));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use smr_builtins::kv::{Limits, MORE};
 use smr_client::{Client, Failure, Proven};
 use smr_state::text::{Words, write_word};
+use smr_wire::answer::{decode, of_result};
 use tokio::time::{Instant, timeout_at};
 
 use super::explain;
@@ -16,7 +17,7 @@ const NONE: &[u8] = b"(none)";
 pub(super) struct Answered {
     /// The reply that holds the answer.
     pub(super) certified: Proven,
-    /// The answer. It differs from the reply if that is a part of a scan.
+    /// The encoded answer. It differs from the reply if that is a part of a scan.
     pub(super) answer: Vec<u8>,
     /// For `get`: whether the key exists.
     pub(super) found: Option<bool>,
@@ -95,11 +96,11 @@ async fn get(client: &Client, key: &[u8], certified: Proven) -> Result<Answered,
 
 /// The answer to a `get`, taken from a scan that begins at `key`.
 fn read(key: &[u8], line: Proven) -> Answered {
-    let entry =
-        entries(&line.outcome).and_then(|entries| entries.into_iter().find(|(found, _)| found == key));
+    let entry = entries(&decode(line.outcome.clone()).bytes)
+        .and_then(|entries| entries.into_iter().find(|(found, _)| found == key));
     let found = Some(entry.is_some());
     // Another client may have changed the value in between.
-    let answer = entry.map_or_else(|| NONE.to_vec(), |(_, value)| value);
+    let answer = entry.map_or_else(|| NONE.to_vec(), |(_, value)| of_result(value));
     Answered { certified: line, answer, found, next: None }
 }
 
@@ -113,14 +114,14 @@ async fn page(client: &Client, start: &[u8], count: &[u8]) -> Result<Option<Prov
 /// The answer to a scan for `count` entries. `is_cut` indicates whether it reached the size limit.
 fn scanned(certified: Proven, is_cut: bool, count: &[u8]) -> Answered {
     let count = std::str::from_utf8(count).ok().and_then(|count| count.parse::<usize>().ok());
-    let (Some(count), Some(entries)) = (count, entries(&certified.outcome)) else {
+    let (Some(count), Some(entries)) = (count, entries(&decode(certified.outcome.clone()).bytes)) else {
         return certified.into();
     };
     let left = count.saturating_sub(entries.len());
     let next = entries.last().filter(|_| is_cut && left > 0).and_then(|(key, _)| after(key));
     let next = next.map(|key| format!("scan {} {left}", written(&key)));
     let lines = entries.iter().map(|(key, value)| format!("{} {}\n", written(key), written(value)));
-    let answer = lines.collect::<String>().into_bytes();
+    let answer = of_result(lines.collect::<String>().into_bytes());
     Answered { certified, answer, found: None, next }
 }
 

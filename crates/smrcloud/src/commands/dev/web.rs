@@ -138,6 +138,7 @@ fn site(service: &ServiceDir) -> Result<Option<public::Service>, Trouble> {
             key: Arc::new(move || IdentityKey::from_seed(&seed)),
             command_bytes_max: record.blueprint.command_bytes_max(),
             origins: record.blueprint.web?.origins,
+            refusal_statuses: Default::default(),
         })
     }))
 }

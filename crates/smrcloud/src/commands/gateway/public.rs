@@ -68,7 +68,8 @@ struct Ready {
 pub(super) fn run(flags: &super::Gateway, output: Output) -> Result<(), Trouble> {
     let key = flags.key.as_deref().map(|file| ClientKey::of(Some(file))).transpose()?;
     let key = key.map(|key| -> Key { Arc::new(move || key.identity()) });
-    let source = Source { name_or_file: flags.service.clone(), key, origins: flags.origin.clone() };
+    let (origins, refusal_statuses) = (flags.origin.clone(), flags.refusal_status.iter().cloned().collect());
+    let source = Source { name_or_file: flags.service.clone(), key, origins, refusal_statuses };
     let (service, runtime) = (source.read()?, services::runtime()?);
     let served = runtime.block_on(async {
         let (stop, sites) = (Stop::listen(), flags.access.sites());
@@ -95,11 +96,12 @@ struct Source {
     name_or_file: String,
     key: Option<Key>,
     origins: Vec<String>,
+    refusal_statuses: smr_gateway::RefusalStatuses,
 }
 
 impl Source {
     fn read(&self) -> Result<Service, Trouble> {
-        let Source { name_or_file, mut key, mut origins } = self.clone();
+        let Source { name_or_file, mut key, mut origins, refusal_statuses } = self.clone();
         let Callee { descriptor, command_bytes_max, .. } = Callee::find(&name_or_file)?;
         if !services::is_file(&name_or_file) {
             let (dir, record) = services::service(&name_or_file)?;
@@ -117,7 +119,7 @@ impl Source {
             Trouble::new("a public gateway needs --key FILE with a descriptor file")
                 .help("`smrcloud key FILE` makes a key; list its public half under `gateways` in [web]")
         })?;
-        Ok(Service { host: None, descriptor, key, command_bytes_max, origins })
+        Ok(Service { host: None, descriptor, key, command_bytes_max, origins, refusal_statuses })
     }
 
     async fn follow(self, sites: Sites, output: Output) {

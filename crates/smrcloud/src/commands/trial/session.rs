@@ -1,5 +1,6 @@
 //! Carries out the actions of `smrcloud try`, and words their results.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
 use smr_exec::declared::decode;
 use smr_exec::{CommandFault, CommandOutcome, HostCommand};
@@ -7,7 +8,8 @@ use smr_recovery::timers::ListedTimer;
 use smr_trial::interleavings::{Anomaly, Findings};
 use smr_trial::{Caller, Event, Program, Trial, TrialError, Tried};
 use smr_wire::ClientId;
-use smr_wire::client::{Refusal, STATE_FULL};
+use smr_wire::answer::{self, Decoded};
+use smr_wire::client::{Refusal, STATE_FULL, is_error};
 
 use super::script::Action;
 
@@ -52,6 +54,12 @@ pub(super) struct Report {
 struct Reply {
     /// The answer of the command.
     reply: Option<String>,
+    /// Its exact bytes, in Base64.
+    reply_base64: Option<String>,
+    /// Whether it is a refusal. A result may begin with `error: ` too.
+    refused: bool,
+    /// The program's own code of that refusal.
+    refusal_code: Option<String>,
     /// The fault with which it ended instead.
     fault: Option<String>,
     /// Whether it still waits.
@@ -190,7 +198,18 @@ impl Reply {
         let none = Reply::default();
         match outcome {
             Some(CommandOutcome::Answer(bytes)) => match decode(bytes) {
-                Ok(bytes) => Reply { reply: Some(String::from_utf8_lossy(&bytes).into_owned()), ..none },
+                Ok(bytes) => {
+                    let Decoded { bytes, is_refusal: refused, code: refusal_code, .. } =
+                        answer::decode(bytes);
+                    let reply = Some(String::from_utf8_lossy(&bytes).into_owned());
+                    Reply {
+                        reply,
+                        reply_base64: Some(BASE64_STANDARD.encode(bytes)),
+                        refused,
+                        refusal_code,
+                        ..none
+                    }
+                }
                 Err(fault) => Reply { fault: Some(fault), ..none },
             },
             // All clients of a trial may write.
@@ -204,6 +223,11 @@ impl Reply {
 
     fn text(&self) -> Option<String> {
         let fault = self.fault.as_ref().map(|fault| format!("fault: {fault}"));
-        self.reply.clone().or(fault).or_else(|| self.waits.then(|| "(waits)".to_owned()))
+        let reply = self.reply.as_ref().map(|reply| match &self.refusal_code {
+            Some(code) => format!("{reply}\ncode: {code}"),
+            None if !self.refused && is_error(reply.as_bytes()) => format!("result: {reply}"),
+            None => reply.clone(),
+        });
+        reply.or(fault).or_else(|| self.waits.then(|| "(waits)".to_owned()))
     }
 }

@@ -1,5 +1,7 @@
 //! Atomic commands under a host, with all schedulers and seeded orders of polls.
 
+mod room;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -89,6 +91,7 @@ impl Scripts {
             "after" => ctx.after(1, rest(1)).await.unwrap(),
             "spawn" => ctx.spawn(rest(1)).await.unwrap(),
             "random" => return Ok(ctx.rng().next_u64().to_string()),
+            "echo" => return Ok("x".repeat(words[1].parse().unwrap())),
             "long" => return Ok("x".repeat(2 << 20)),
             "refuse" => return Err("error: refused"),
             _ => std::panic::resume_unwind(Box::new(())),
@@ -129,6 +132,7 @@ struct Bench {
     /// `None` if worker threads poll the tasks.
     order: Option<Seeded>,
     slot: Slot,
+    rules: SlotRules,
 }
 
 impl Bench {
@@ -140,7 +144,7 @@ impl Bench {
         let (sender, events) = channel();
         let sink = Arc::new(move |event| sender.send(event).unwrap());
         let host = Host::new(Scripts::new(), config, sink).unwrap();
-        Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0) }
+        Bench { host, events, order: Some(Seeded::new(seed)), slot: Slot(0), rules: SlotRules::default() }
     }
 
     fn event(&mut self) -> HostEvent {
@@ -158,7 +162,7 @@ impl Bench {
         let commands =
             commands.iter().map(|text| HostCommand { caller, command: text.as_ref().into() }).collect();
         let (slot, time, seed, rules) =
-            (self.slot, Timestamp(self.slot.0), Digest::default(), SlotRules::default());
+            (self.slot, Timestamp(self.slot.0), Digest::default(), self.rules.clone());
         self.host.execute(SlotWork { slot, time, seed, commands, timers: true, fill: true, rules }).unwrap();
         let HostEvent::Executed(SlotResult { outcomes, late, .. }) = self.event() else { panic!("no slot") };
         let text = |outcome| match outcome {
@@ -305,9 +309,9 @@ fn a_limit_that_the_commit_meets_leaves_no_effect() {
     assert_eq!(bench.slot(&["put 1 1; spawn put 2 1; spawn put 3 1; spawn put 4 1"]), ["TooManySpawned"]);
     assert_eq!(bench.slot(&["size"]), ["0"]);
     let long = format!("after {}", "x".repeat(TIMERS_BYTES_MAX / 16));
-    let mut commands = vec![long.clone(); 16];
-    commands.push(format!("spawn put 2 1; put 1 1; after put 3 1; {long}"));
     let mut bench = Bench::new(preset::sequential(), 1);
+    bench.slot(&vec![long.clone(); 16]);
+    let commands = [format!("spawn put 2 1; put 1 1; after put 3 1; {long}")];
     let refusal = "error: too many commands wait for their time; the command has had no effect";
     assert_eq!(bench.slot(&commands).last().unwrap(), refusal);
     assert_eq!(bench.host.application().numbers.view_at_rest().load().entries, 0);

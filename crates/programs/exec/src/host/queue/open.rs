@@ -8,6 +8,7 @@ use smr_state::call::Scope;
 use smr_wire::{Slot, Timestamp};
 
 use crate::host::activity::{Activity, May};
+use crate::host::room::Room;
 use crate::host::tentative::end::{Coverage, SlotEnd};
 use crate::host::{CommandFault, CommandOutcome, HostEvent, LateOutcome, SlotResult};
 use crate::reply_room::ReplyRoom;
@@ -25,8 +26,10 @@ pub(super) struct OpenSlot {
     pub(super) end: Option<SlotEnd>,
     outcomes: Vec<Option<CommandOutcome>>,
     late: BTreeMap<Place, CommandOutcome>,
-    /// Limits the replies in `outcomes` and `late`. Faults are small and do not count.
-    room: ReplyRoom<Whose>,
+    /// `None` unless the application is atomic.
+    pub(super) room: Option<Arc<Room>>,
+    /// Limits the replies in `outcomes` and `late` that have no room there. Faults are small and do not count.
+    others: ReplyRoom<Whose>,
     /// Number of running commands in the block.
     pub(super) running: usize,
     /// Commands of the block that may not begin.
@@ -41,6 +44,13 @@ enum Whose {
     Own(usize),
     /// Boxed, because each reply has a key, and few are late.
     Late(Box<Place>),
+}
+
+/// Whether a block can drop a reply for smaller ones.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Kept {
+    Always,
+    IfRoom,
 }
 
 /// The relation of an outcome to its block.
@@ -81,11 +91,16 @@ impl OpenSlot {
             end: None,
             outcomes: vec![None; commands],
             late: BTreeMap::new(),
-            room: ReplyRoom::new(reply_bytes_max),
+            room: None,
+            others: ReplyRoom::new(reply_bytes_max),
             running: 0,
             stops,
             activities: Vec::new(),
         }
+    }
+
+    pub(super) fn room(&self) -> Option<Arc<Room>> {
+        self.room.clone()
     }
 
     /// How long the command at `place` may run.
@@ -103,19 +118,19 @@ impl OpenSlot {
     }
 
     /// Adds the outcome of a command in the block.
-    pub(super) fn note(&mut self, part: Part, place: Place, outcome: CommandOutcome) {
+    pub(super) fn note(&mut self, part: Part, place: Place, outcome: CommandOutcome, kept: Kept) {
         let whose = match part {
             Part::Own(position) => Whose::Own(position),
             Part::Late => Whose::Late(Box::new(place)),
             Part::Inner => return,
         };
         let bytes = match &outcome {
-            CommandOutcome::Answer(reply) => Some(reply.len() as u64),
-            CommandOutcome::Fault(_) => None,
+            CommandOutcome::Answer(reply) if kept == Kept::IfRoom => Some(reply.len() as u64),
+            _ => None,
         };
         self.put(whose.clone(), outcome);
         // The limit applies at once, because all replies of a slot together may exceed the memory.
-        for crowded_out in bytes.map(|bytes| self.room.take_in(whose, bytes)).unwrap_or_default() {
+        for crowded_out in bytes.map(|bytes| self.others.take_in(whose, bytes)).unwrap_or_default() {
             let fault = CommandOutcome::Fault(CommandFault::CrowdedOut);
             // Replicas compare the outcomes that clients get.
             let is_it = |activity: &&Arc<Activity>| match (&crowded_out, activity.place()) {
@@ -175,7 +190,7 @@ mod tests {
         for number in (first..100).chain(0..first) {
             let part = if number % 2 == 0 { Part::Own(number as usize) } else { Part::Late };
             let reply = vec![0; 300 + number as usize / 10];
-            open.note(part, place(number), CommandOutcome::Answer(reply));
+            open.note(part, place(number), CommandOutcome::Answer(reply), Kept::IfRoom);
             let bytes = |outcome: &CommandOutcome| match outcome {
                 CommandOutcome::Answer(reply) => reply.len(),
                 CommandOutcome::Fault(_) => 0,

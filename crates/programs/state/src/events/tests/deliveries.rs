@@ -126,7 +126,7 @@ fn a_skip_takes_only_the_next_event_and_interrupts_its_worker() {
 
 #[test]
 fn a_skip_passes_trimmed_events_and_keeps_those_that_were_set_aside() {
-    let stream = stream(StreamOptions::new());
+    let stream = stream(StreamOptions::new().drops_unacknowledged());
     append(&stream, [1]);
     Worker::start(&stream, 100).pass(1, Some("no")).unwrap();
     append(&stream, 2..=11);

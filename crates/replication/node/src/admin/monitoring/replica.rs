@@ -1,10 +1,11 @@
 //! The pages of a replica. Values of the pure replica come from [`NodeStatus`], and the others are read
 //! without the event loop, so they are there even if it hangs.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use smr_replica::vitals::{RiskKind, TimerCounts, Vitals};
+use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts, Vitals};
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
@@ -177,9 +178,10 @@ fn of_vitals(page: &mut Exposition, vitals: &Vitals) {
         timers.value(&[("state", &state)], count);
     }
     let mut paused = page.gauge("smrcloud_paused_verb", "1 for each verb that is paused or in quarantine.");
-    for it in &vitals.mistakes.paused {
-        let by = if it.is_quarantine() { "quarantine" } else { "administrator" };
-        paused.value(&[("verb", &it.verb), ("by", &by)], 1_u8);
+    let by = |it: &PausedVerb| if it.is_quarantine() { "quarantine" } else { "administrator" };
+    // A verb may be in quarantine for several callers.
+    for (verb, by) in BTreeSet::from_iter(vitals.mistakes.paused.iter().map(|it| (&it.verb, by(it)))) {
+        paused.value(&[("verb", verb), ("by", &by)], 1_u8);
     }
     let write_ms = vitals.log_write_ms.max(vitals.checkpoint_write_ms);
     for (name, help, ms) in [

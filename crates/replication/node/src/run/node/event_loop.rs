@@ -406,7 +406,7 @@ impl EventLoop {
             }
             Event::Peer(_) => self.replica.classify(event, self.execution.host()),
             Event::SnapshotRead(_) => {
-                let outcomes = self.readers.take_ended();
+                let outcomes = self.readers.take_ended(self.execution.host(), self.replica.config());
                 self.count_reads(outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).count());
                 Event::SnapshotRead(outcomes)
             }

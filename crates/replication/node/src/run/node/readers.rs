@@ -4,21 +4,24 @@ mod crash_mark;
 mod ended;
 mod memory;
 mod threads;
+mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use smr_exec::host::processes::{Processes, Wanted};
-use smr_exec::host::snapshot_reads::{Abandoned, Ranges, ReadOutcome, ReadPoint};
+use smr_exec::host::snapshot_reads::{Abandoned, Ranges, Read, ReadOutcome, ReadPoint};
 use smr_exec::{AnyHost, HostCommand};
 use smr_replica::Config;
 use smr_replica::sessions::Key;
+use smr_state::call::verb_of;
 use tokio::time::Instant;
 use tracing::warn;
 
 use self::crash_mark::CrashMark;
 use self::ended::Ended;
 use self::threads::Threads;
+use self::turns::Turns;
 use super::watchdog::read_limit;
 use crate::runtime::Runtime;
 
@@ -29,6 +32,7 @@ pub(super) struct Readers {
     runtime: Arc<Runtime>,
     ended: Arc<Ended>,
     threads: Threads,
+    turns: Turns<Key, Read>,
     mark: CrashMark,
     /// Whether memory had room for another process, and when.
     room: Option<(bool, Instant)>,
@@ -39,7 +43,7 @@ impl Readers {
         let ended = Arc::new(Ended::new(runtime.sources.results.clone()));
         let (mark, own) = (CrashMark::open(&runtime.addresses.dir, Instant::now()), ended.clone());
         let threads = Threads::new(Arc::new(move |key, outcome| own.put(key, outcome)));
-        Readers { runtime, ended, threads, mark, room: None }
+        Readers { runtime, ended, threads, turns: Turns::new(), mark, room: None }
     }
 
     pub(super) fn start(
@@ -49,6 +53,8 @@ impl Readers {
         point: &ReadPoint,
         commands: Vec<(Key, HostCommand)>,
     ) {
+        let verbs =
+            Vec::from_iter(commands.iter().map(|(_, command)| verb_of(command.split().1).into_owned()));
         let (keys, commands): (Vec<Key>, _) = commands.into_iter().unzip();
         let reads = host.read();
         if !(reads.has_snapshots() && self.prepare(host, config)) {
@@ -60,8 +66,19 @@ impl Readers {
             Ranges::Ignored,
             Some(self.runtime.metrics.commands.clone()),
         ));
-        let Some(processes) = pool_of(host) else { return self.threads.run(reads) };
-        let (reads, ended) = (Vec::from_iter(reads), self.ended.clone());
+        verbs.into_iter().zip(reads).for_each(|(verb, (key, read))| self.turns.add(verb, key, read));
+        self.begin(host, config);
+    }
+
+    /// Begins the reads whose turn has come. Long ones of a verb leave half of the cores to others.
+    fn begin(&mut self, host: &dyn AnyHost, config: &Config) {
+        let reads =
+            self.turns.begin(Instant::now(), (config.processes as usize).max(self.threads.cores / 2).max(1));
+        if reads.is_empty() {
+            return;
+        }
+        let Some(processes) = pool_of(host) else { return self.threads.run(reads.into_iter()) };
+        let ended = self.ended.clone();
         // One task starts them all, so that their first turns share a message.
         processes.spawn_read(Box::pin(async move {
             for (key, read) in reads {
@@ -71,13 +88,18 @@ impl Readers {
         }));
     }
 
-    pub(super) fn take_ended(&self) -> Vec<(Key, ReadOutcome)> {
-        let outcomes = self.ended.take();
-        for (_, outcome) in &outcomes {
+    pub(super) fn take_ended(&mut self, host: &dyn AnyHost, config: &Config) -> Vec<(Key, ReadOutcome)> {
+        let (outcomes, now) = (self.ended.take(), Instant::now());
+        for (key, outcome) in &outcomes {
             if let Err(why @ (Abandoned::Hangs | Abandoned::Lingers | Abandoned::Exits)) = outcome {
                 warn!(?why, "the program does not finish a read");
+                // Their verb may get into quarantine.
+                let behind = self.turns.drop_behind(key);
+                behind.into_iter().for_each(|key| self.ended.put(key, Err(Abandoned::Interrupted)));
             }
+            self.turns.end(key, now);
         }
+        self.begin(host, config);
         outcomes
     }
 

@@ -14,7 +14,7 @@ use smr_scheduler::Fault;
 use smr_wire::client::{CommandId, EXPIRED, NO_RIGHTS, READS_ONLY, TRY_LATER};
 use smr_wire::idempotency::KeyHeader;
 use smr_wire::web::{
-    Content, Denial, Envelope, Identity, Once, Reason, Sealed, Sender, Visitor, sign_in_nonce,
+    Content, Denial, Envelope, Identity, Once, Reason, Sealed, Sender, Standing, Visitor, sign_in_nonce,
 };
 use smr_wire::{ClientId, Outcome, Refusal, Timestamp, encode};
 
@@ -70,7 +70,7 @@ fn check_envelope(
         Some(Right::Read) if sealed.0.envelope.sender != Sender::Client => {
             Err(Outcome::Fault(READS_ONLY.into()))
         }
-        Some(_) => Ok(cx.system.web.check(sealed, cx.service, now, &cx.local.verifier)?),
+        Some(_) => Ok(cx.system.web.check(sealed, cx.service, cx.system.steady(now), &cx.local.verifier)?),
     }
 }
 
@@ -96,7 +96,9 @@ fn judge_content(
         (Content::SignOut, Sender::Login(key)) => cx.system.web.logins.sign_out(&key),
         _ => return Err(Reason::Invalid.because("only the key of a login signs in or out").into()),
     }
-    Err(Cause::Ended(Outcome::Answer(encode(&cx.system.web.standing(envelope.sender, cx.system.time)))))
+    let Standing { user, until, .. } = cx.system.web.standing(envelope.sender, cx.system.time);
+    let (time, until) = (cx.system.steady_time(), until.map(|until| cx.system.steady(until)));
+    Err(Cause::Ended(Outcome::Answer(encode(&Standing { time, user, until }))))
 }
 
 fn sign_in(
@@ -126,7 +128,8 @@ fn judge_call(
     cx: &mut Context,
 ) -> Result<(MemberState, Option<Share>), Cause> {
     let visitor = cx.system.web.visitor(envelope.sender, cx.system.time)?;
-    let not_after = visitor.is_some().then_some(envelope.not_after);
+    let not_after =
+        visitor.is_some().then(|| cx.system.time.plus_ms(envelope.not_after.since(cx.system.steady_time())));
     let right = match (&visitor, once) {
         (None, _) => cx.system.rights.of(client),
         (Some(_), Some(_)) => Some(Right::All),
@@ -141,7 +144,12 @@ fn judge_call(
     let (now, mut share) = (cx.system.time, None);
     if let Some(once) = once.filter(|_| right != Some(Right::Relay)) {
         let terms = match &visitor {
-            Some(it) => KeyTerms::of_visitor(&it.identity, (once, envelope.not_after), now, &cx.config)?,
+            Some(it) => KeyTerms::of_visitor(
+                &it.identity,
+                (once, envelope.not_after),
+                cx.system.steady_time(),
+                &cx.config,
+            )?,
             None => KeyTerms::of_client(client, once, now, &cx.config),
         };
         take_idempotency_key(about, &terms, once.replaces, command, cx)?;

@@ -117,7 +117,7 @@ pub(crate) fn make_idle(work: &mut SlotWork) {
     (rules.stops, rules.deadlines, rules.readers) = Default::default();
     (rules.begins_release, rules.reverses, rules.timers.changes) = (false, None, Vec::new());
     let paused = std::mem::take(&mut rules.supervision.paused);
-    rules.supervision = Supervision { mode: SlotMode::Idle, parked: Vec::new(), paused };
+    rules.supervision = Supervision { mode: SlotMode::Idle, paused, ..Supervision::default() };
 }
 
 pub(crate) fn member((client, about): Key, state: MemberState) -> Member {

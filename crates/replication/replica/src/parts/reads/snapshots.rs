@@ -28,7 +28,7 @@ use crate::parts::replies::Replies;
 use crate::parts::slots::Slots;
 use crate::parts::view::View;
 use crate::replies::waiting::ConnectionId;
-use crate::state::confirmation::{Mistake, Quarantines, fault};
+use crate::state::confirmation::{Callers, Mistake, Quarantines, fault};
 use crate::state::sessions::Key;
 
 /// Most age of the agreed time when a read begins, in ms. On an idle service nothing would expire otherwise.
@@ -220,8 +220,13 @@ impl Reading {
             self.snapshots.started.entry(starter).and_modify(|count| *count -= 1);
             if !reads.is_empty() && !is_repeat && matches!(outcome, Err(Abandoned::Hangs | Abandoned::Exits))
             {
-                let clock = cx.clock;
-                self.read_quarantines(cx).strike(&Call::of(command.caller, command.split().1), clock);
+                let (call, callers) = (
+                    Call::of(command.caller, command.split().1),
+                    Callers::of(command.caller, &command.command),
+                );
+                self.read_quarantines(cx).strike(&call, callers, cx.clock);
+            } else if outcome.is_ok() && command.split().0.is_none() {
+                self.snapshots.quarantines.succeed(command.caller, &command.command, cx.clock);
             }
             if starter.is_some() && outcome.is_ok() {
                 answered.note(&Call::of(command.caller, command.split().1), cx.clock);

@@ -1,11 +1,19 @@
-//! Pauses verbs that keep failing, since each culprit delays all other commands. The administrator can
-//! pause a verb too.
+//! Pauses the commands that keep failing, since each culprit delays all others. The administrator can pause a
+//! whole verb.
+//!
+//! | recent culprits of a verb | quarantine of that verb |
+//! | --- | --- |
+//! | two with equal bytes, of one caller | for these bytes of that caller |
+//! | two of one visitor, or of the timers of one caller | for that caller |
+//! | eight of one client key, with no confirmed command between them | for that key |
+//! | those of four callers | for all |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_state::call::{Call, Scope, verb_of};
 use smr_wire::client::TRY_LATER;
+use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Timestamp};
 
 /// Time for which a culprit or an expired quarantine counts against its verb, in ms.
@@ -15,19 +23,31 @@ const REMEMBERED_MS: u64 = 600_000;
 const PAUSE_MS_MIN: u64 = 60_000;
 const PAUSE_MS_MAX: u64 = 3_600_000;
 
-/// Most verbs with recent culprits. Beyond that, the one that would expire first is dropped.
-const VERBS_MAX: usize = 64;
+/// Most culprits and quarantines that count. Beyond that, the one that would expire first is dropped.
+const RECORDS_MAX: usize = 128;
+
+/// The number of callers whose culprits show that a verb fails for all.
+const CALLERS_MAX: usize = 4;
+
+/// For how many callers the caller of a culprit may stand.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Callers {
+    One,
+    /// A client key, which all callers of a gateway share.
+    Many,
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub struct Quarantines {
-    verbs: BTreeMap<String, Record>,
+    /// Each with its verb.
+    records: Vec<(String, Record)>,
     /// The verbs that the administrator has paused.
     ordered: BTreeSet<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 struct Record {
-    /// The narrowest one that covers the recent culprits.
+    /// That of a single culprit loses its caller once a command of that client key is confirmed.
     scope: Scope,
     /// The end of the last quarantine, or the time of the only culprit.
     until: Timestamp,
@@ -44,7 +64,7 @@ impl Quarantines {
 
     /// The commands that do not start at `now`, each until a time.
     pub fn paused(&self, now: Timestamp) -> impl Iterator<Item = (Scope, Timestamp)> {
-        let current = self.verbs.values().filter(move |record| now < record.until);
+        let current = self.records.iter().map(|(_, record)| record).filter(move |record| now < record.until);
         let current = current.filter(|record| !self.ordered.contains(&record.scope.verb));
         let ordered = self.ordered.iter().cloned().map(|verb| Scope { verb, caller: None, command: None });
         let ordered = ordered.map(|scope| (scope, Quarantines::UNTIL_RESUMED));
@@ -57,11 +77,10 @@ impl Quarantines {
         if self.ordered.contains(&*verb) {
             return Some(format!("{TRY_LATER}the administrator has paused its verb"));
         }
-        let Record { scope, until, .. } = self.verbs.get(&*verb)?;
-        (now < *until && scope.covers(caller, command)).then(|| {
-            let seconds = until.since(now).div_ceil(1000);
-            format!("{TRY_LATER}it failed repeatedly, and is in quarantine for another {seconds} s")
-        })
+        let current =
+            self.of(&verb).filter(|record| now < record.until && record.scope.covers(caller, command));
+        let seconds = current.map(|record| record.until).max()?.since(now).div_ceil(1000);
+        Some(format!("{TRY_LATER}it failed repeatedly, and is in quarantine for another {seconds} s"))
     }
 
     /// Whether the administrator has paused the verb of `command`.
@@ -71,32 +90,47 @@ impl Quarantines {
 
     /// The verbs with recent culprits.
     pub(super) fn struck(&self) -> impl Iterator<Item = &String> {
-        self.verbs.keys()
+        self.records.iter().map(|(verb, _)| verb)
     }
 
     /// Counts a culprit.
-    pub(crate) fn strike(&mut self, call: &Call, now: Timestamp) {
+    pub(crate) fn strike(&mut self, call: &Call, callers: Callers, now: Timestamp) {
         self.expire(now);
-        match self.verbs.get_mut(&call.verb) {
-            Some(record) => record.pause(call, now),
+        match self.scope_after(call, callers, now) {
+            Some(scope) => self.quarantine(scope, now),
             None => self.add(Record { scope: exact(call), until: now, pause_ms: 0 }),
         }
     }
 
-    /// Renews a recent quarantine that covers all `suspects`, whichever of them is the culprit.
+    /// Renews a recent quarantine that covers all `suspects`, whichever of them is the culprit. One caller
+    /// cannot renew that of all.
     pub(super) fn relapse(&mut self, suspects: &[Call], now: Timestamp) {
         self.expire(now);
-        if let Some(record) = suspects.first().and_then(|first| self.verbs.get_mut(&first.verb))
-            && record.pause_ms > 0
-            && suspects.iter().all(|call| widened(&record.scope, call) == record.scope)
-        {
-            suspects.iter().for_each(|call| record.pause(call, now));
-        }
+        let Some(first) = suspects.first() else { return };
+        let are_several = suspects.iter().any(|call| call.caller.party() != first.caller.party());
+        let fits = |Record { scope, pause_ms, .. }: &&Record| {
+            *pause_ms > 0
+                && (scope.caller.is_some() || are_several)
+                && suspects.iter().all(|call| includes(scope, &exact(call)))
+        };
+        let scope = self.of(&first.verb).find(fits).map(|record| record.scope.clone());
+        scope.into_iter().for_each(|scope| self.quarantine(scope, now));
+    }
+
+    /// Notes a confirmed command of a client key. So the earlier culprits of its verb may have been those of
+    /// other callers, and count only against their bytes.
+    pub(crate) fn succeed(&mut self, client: ClientId, command: &[u8], now: Timestamp) {
+        let is_own = |record: &Record| record.scope.caller == Some(client) && record.until <= now;
+        self.records.retain_mut(|(verb, record)| {
+            let is_refuted = is_own(record) && *verb == verb_of(command);
+            record.scope.caller.take_if(|_| is_refuted);
+            !is_refuted || record.scope.command.is_some()
+        });
     }
 
     /// Forgets all culprits, since another program runs, or the replicas adopt a state.
     pub(crate) fn lift(&mut self) {
-        self.verbs.clear();
+        self.records.clear();
     }
 
     /// Has no effect beyond [`Quarantines::ORDERED_MAX`].
@@ -109,38 +143,72 @@ impl Quarantines {
     /// Also forgets the culprits of the verb.
     pub(crate) fn resume(&mut self, verb: &str) {
         self.ordered.remove(verb);
-        self.verbs.remove(verb);
+        self.records.retain(|(other, _)| other != verb);
     }
 
     pub(super) fn set_time_back(&mut self, by_ms: u64) {
-        self.verbs.values_mut().for_each(|record| record.until.0 = record.until.0.saturating_sub(by_ms));
+        self.records.iter_mut().for_each(|(_, record)| record.until.0 = record.until.0.saturating_sub(by_ms));
+    }
+
+    fn of(&self, verb: &str) -> impl Iterator<Item = &Record> {
+        self.records.iter().filter(move |(other, _)| other == verb).map(|(_, record)| record)
+    }
+
+    /// What this culprit and the earlier ones put into quarantine.
+    fn scope_after(&self, call: &Call, callers: Callers, now: Timestamp) -> Option<Scope> {
+        let (exact, scopes) = (exact(call), || self.of(&call.verb).map(|record| &record.scope));
+        let (of_caller, all) = (
+            Scope { command: None, ..exact.clone() },
+            Scope { caller: None, command: None, ..exact.clone() },
+        );
+        let parties = BTreeSet::from_iter(scopes().filter_map(|scope| scope.caller).chain(exact.caller));
+        let others = scopes().filter(|scope| **scope != exact && includes(&of_caller, scope)).count();
+        // Commands that are no text have nothing in common.
+        if (parties.len() >= CALLERS_MAX && !call.verb.is_empty())
+            || self.of(&call.verb).any(|record| record.scope == all && now < record.until)
+        {
+            Some(all)
+        } else if others + 1 >= callers.culprits_max() || scopes().any(|scope| *scope == of_caller) {
+            Some(of_caller)
+        } else {
+            scopes().any(|scope| scope.command.is_some() && includes(scope, &exact)).then_some(exact)
+        }
+    }
+
+    /// Replaces the records within `scope`. The pause doubles, unless one of them still lasts.
+    fn quarantine(&mut self, scope: Scope, now: Timestamp) {
+        let is_within = |it: &Scope| includes(&scope, it) || (it.command.is_some() && includes(it, &scope));
+        let within = self.records.extract_if(.., |(_, record)| is_within(&record.scope));
+        let next_ms = |(_, it): (String, Record)| if now < it.until { it.pause_ms } else { 2 * it.pause_ms };
+        let pause_ms = within.map(next_ms).max().unwrap_or_default().clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
+        self.add(Record { scope, until: now.plus_ms(pause_ms), pause_ms });
     }
 
     fn add(&mut self, record: Record) {
-        let first = self.verbs.values().min_by_key(|record| record.until).map(|it| it.scope.verb.clone());
-        if let Some(verb) = first.filter(|_| self.verbs.len() >= VERBS_MAX) {
-            self.verbs.remove(&verb);
+        let first = (0..self.records.len()).min_by_key(|index| self.records[*index].1.until);
+        if let Some(first) = first.filter(|_| self.records.len() >= RECORDS_MAX) {
+            self.records.remove(first);
         }
-        self.verbs.insert(record.scope.verb.clone(), record);
+        self.records.push((record.scope.verb.clone(), record));
     }
 
     fn expire(&mut self, now: Timestamp) {
-        self.verbs.retain(|_, record| now.since(record.until) < REMEMBERED_MS);
+        self.records.retain(|(_, record)| now.since(record.until) < REMEMBERED_MS);
     }
 }
 
-impl Record {
-    fn pause(&mut self, call: &Call, now: Timestamp) {
-        let wider = widened(&self.scope, call);
-        // Commands that are no text have nothing else in common.
-        let is_all = wider.verb.is_empty() && wider.caller.is_none() && wider.command.is_none();
-        // Otherwise one caller could renew a quarantine of all callers for ever.
-        let has_expired = self.pause_ms > 0 && now >= self.until;
-        self.scope = if is_all || has_expired { exact(call) } else { wider };
-        if now >= self.until {
-            self.pause_ms = (2 * self.pause_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
+impl Callers {
+    /// Those behind the command that a host gets for `caller`.
+    pub(crate) fn of(caller: ClientId, bytes: &[u8]) -> Callers {
+        if Visitor::split(caller, bytes).0.is_some() { Callers::One } else { Callers::Many }
+    }
+
+    /// The number of different culprits that pause a verb for them.
+    fn culprits_max(self) -> usize {
+        match self {
+            Callers::One => 2,
+            Callers::Many => 8,
         }
-        self.until = now.plus_ms(self.pause_ms);
     }
 }
 
@@ -148,13 +216,11 @@ fn exact(call: &Call) -> Scope {
     Scope { verb: call.verb.clone(), caller: Some(call.caller.party()), command: Some(call.command) }
 }
 
-/// The scope of the verb of `call` that keeps what it shares with `scope`.
-fn widened(scope: &Scope, call: &Call) -> Scope {
-    Scope {
-        verb: call.verb.clone(),
-        caller: scope.caller.filter(|caller| *caller == call.caller.party()),
-        command: scope.command.filter(|command| *command == call.command),
-    }
+/// Whether `outer` covers all commands that `inner` does.
+fn includes(outer: &Scope, inner: &Scope) -> bool {
+    outer.verb == inner.verb
+        && (outer.caller.is_none() || outer.caller == inner.caller)
+        && (outer.command.is_none() || outer.command == inner.command)
 }
 
 #[cfg(test)]
@@ -169,7 +235,11 @@ mod tests {
         let (mut quarantines, now) = (Quarantines::default(), Timestamp(1));
         let anonymous = |seed| Identity::Anonymous(PublicKey([seed; 32])).id();
         (1..9).for_each(|seed| {
-            quarantines.strike(&Call::of(anonymous(seed), format!("find {seed}").as_bytes()), now);
+            quarantines.strike(
+                &Call::of(anonymous(seed), format!("find {seed}").as_bytes()),
+                Callers::One,
+                now,
+            );
         });
         let callers = [anonymous(9), Identity::ApiKey("job".into()).id(), ClientId(PublicKey([1; 32]))];
         assert_eq!(callers.map(|it| quarantines.refusal(it, b"find x", now).is_some()), [true, false, false]);

@@ -7,6 +7,7 @@ use smr_state::Place;
 use smr_wire::web::Visitor;
 use smr_wire::{ClientId, Slot, Timestamp};
 
+use super::Callers;
 use crate::state::sessions::Key;
 
 /// What a task counts for beside its command. A constant, since all builds must agree on it.
@@ -72,6 +73,10 @@ pub struct Started {
 }
 
 impl Command {
+    pub(super) fn callers(&self) -> Callers {
+        Callers::of(self.caller, &self.bytes)
+    }
+
     /// The bytes that the application receives.
     pub(super) fn content(&self) -> &[u8] {
         Visitor::split(self.caller, &self.bytes).1
@@ -127,6 +132,10 @@ impl Task {
 impl Started {
     pub fn works(&self) -> impl Iterator<Item = &Work> {
         self.tasks.iter().map(|task| &task.work)
+    }
+
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.works().filter_map(|work| if let Work::Command(command) = work { Some(command) } else { None })
     }
 
     pub fn is_empty(&self) -> bool {

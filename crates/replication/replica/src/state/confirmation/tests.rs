@@ -239,11 +239,26 @@ fn a_liar_and_slow_replicas_cause_no_fault_but_a_repeatable_refusal() {
 #[test]
 fn a_quarantine_is_as_narrow_as_its_culprits_allow() {
     let mut log = Log::new(ProtocolName::Paxos);
-    let calls = ["spin 1 a", "spin 9 a", "spin 9 c", "put 1 a"];
-    for (paused, culprit) in ["spin 1 a", "spin 1 a", "spin 2 a", "spin 3 b"].into_iter().enumerate() {
-        log.fails(culprit);
+    let calls = ["spin 1 a", "spin 9 a", "spin 9 e", "put 1 a"];
+    let of_one_key = Vec::from_iter((2..=8).map(|number| format!("spin {number} a")));
+    let of_one_key = Vec::from_iter(of_one_key.iter().map(String::as_str));
+    let steps = [&["spin 1 a"][..], &["spin 1 a"], &of_one_key, &["spin b", "spin c", "spin d"]];
+    for (paused, culprits) in steps.into_iter().enumerate() {
+        culprits.iter().for_each(|culprit| log.fails(culprit));
         assert_eq!(Vec::from_iter(calls.into_iter().filter(|call| log.is_paused(call))), calls[..paused]);
     }
+}
+
+#[test]
+fn the_mistakes_of_one_caller_behind_a_gateway_pause_only_their_own_bytes() {
+    let mut log = Log::new(ProtocolName::Paxos);
+    for round in 0..3 {
+        (0..7).for_each(|number| log.fails(&format!("convert {round}{number} a")));
+        assert_eq!([log.admit(&["convert good a"]), log.admit(&[])].concat(), ["convert good a"]);
+        assert!(log.confirms(log.slot.0, &[1], &[]));
+    }
+    log.fails("convert 00 a");
+    assert!(log.is_paused("convert 00 a") && !log.is_paused("convert good a"));
 }
 
 #[test]
@@ -264,10 +279,10 @@ fn a_quarantine_doubles_up_to_an_hour_and_is_forgotten() {
 #[test]
 fn one_caller_cannot_renew_a_quarantine_for_all() {
     let mut log = Log::new(ProtocolName::Paxos);
-    ["spin 1 a", "spin 2 m"].into_iter().for_each(|culprit| log.fails(culprit));
+    ["spin a", "spin b", "spin d", "spin m"].into_iter().for_each(|culprit| log.fails(culprit));
     assert!(log.is_paused("spin 9 c"));
     log.now = log.now.plus_ms(60_000);
-    ["spin 3 m", "spin 4 m"].into_iter().for_each(|culprit| log.fails(culprit));
+    (1..=8).for_each(|number| log.fails(&format!("spin {number} m")));
     assert!(log.is_paused("spin 9 m") && !log.is_paused("spin 9 c"));
 }
 

@@ -11,7 +11,7 @@ use smr_wire::client::TRY_LATER;
 
 use super::doubt::{Finding, Mistake, Observed, Suspect};
 use super::task::{Stop, Task, Work};
-use super::{Confirmation, Entry, FaultKind, Open, ProgramFault};
+use super::{Callers, Confirmation, Entry, FaultKind, Open, ProgramFault};
 
 /// Aborts without an observed mistake after which a task is refused.
 const ATTEMPTS_MAX: u8 = 3;
@@ -65,10 +65,15 @@ impl Confirmation {
         let (mistake, slot) = (common.mistake, open.slot);
         let task = if open.started.works().any(Work::is_migration) { "migration" } else { "" };
         let calls: Vec<Call> = common.suspects.iter().map(|suspect| suspect.root.call.clone()).collect();
+        let shared = open.started.commands().filter(|command| command.callers() == Callers::Many);
+        let shared: Vec<Call> = shared.map(|command| Call::of(command.caller, &command.bytes)).collect();
         let culprit = open.blame(common, is_sole);
         let called = culprit.as_ref().and_then(|(call, _)| call.clone());
         match &called {
-            Some(call) if is_strike => self.quarantines.strike(call, now),
+            Some(call) if is_strike => {
+                let callers = if shared.contains(call) { Callers::Many } else { Callers::One };
+                self.quarantines.strike(call, callers, now);
+            }
             None if is_strike && culprit.is_none() => self.quarantines.relapse(&calls, now),
             _ => {}
         }

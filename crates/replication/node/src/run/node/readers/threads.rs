@@ -21,7 +21,7 @@ type Report = Arc<dyn Fn(Key, ReadOutcome) + Send + Sync>;
 /// They exit once this is dropped.
 pub(super) struct Threads {
     shared: Arc<Shared>,
-    wanted: usize,
+    pub(super) cores: usize,
     /// Without those that were given up.
     count: usize,
 }
@@ -50,12 +50,12 @@ struct Running {
 impl Threads {
     pub(super) fn new(report: Report) -> Threads {
         let shared = Arc::new(Shared { queue: Mutex::default(), has_work: Condvar::new(), report });
-        Threads { shared, wanted: thread::available_parallelism().map_or(1, usize::from) + SPARE, count: 0 }
+        Threads { shared, cores: thread::available_parallelism().map_or(1, usize::from), count: 0 }
     }
 
     /// Starts the missing ones. Returns whether there is one.
     pub(super) fn start(&mut self) -> bool {
-        for _ in self.count..self.wanted {
+        for _ in self.count..self.cores + SPARE {
             let shared = self.shared.clone();
             self.count +=
                 usize::from(thread::Builder::new().name("read".into()).spawn(move || shared.work()).is_ok());

@@ -119,6 +119,10 @@ impl Meter for Progress {
     fn failed(&self, command: Failed<'_>) {
         self.metrics.failed(command);
     }
+
+    fn refused(&self, command: Failed<'_>) {
+        self.metrics.refused(command);
+    }
 }
 
 impl Slots {
