@@ -70,6 +70,7 @@ mod service;
 mod simulate;
 mod size;
 mod status;
+mod stored_state;
 mod subject;
 mod supervise;
 mod timers;

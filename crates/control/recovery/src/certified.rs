@@ -34,7 +34,7 @@ impl<'a> Certified<'a> {
         backup: &'a mut IndexedBackup,
         on_progress: &'a dyn Fn(Progress),
     ) -> Result<Certified<'a>, ReadError> {
-        Certified::open(&backup.origin, &mut backup.pieces, &mut backup.converted, on_progress)
+        Certified::open(&backup.origin, &mut *backup.pieces, &mut backup.converted, on_progress)
     }
 
     fn open(

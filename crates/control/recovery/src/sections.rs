@@ -15,7 +15,7 @@ pub(crate) struct Origin {
     pub(crate) checkpoint: Checkpoint,
 }
 
-/// A state of an earlier format, after its conversion.
+/// A state in memory: one of an earlier format after its conversion, or a replayed one.
 pub(crate) struct Converted {
     pub(super) state: Snapshot,
     pub(super) lengths: Vec<u8>,

@@ -1,4 +1,4 @@
-//! `smrcloud export`: writes the rows of a service or a backup as JSON Lines, CSV or SQL.
+//! `smrcloud export`: writes the rows of a service, a backup or an archive as JSON Lines, CSV or SQL.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -14,8 +14,8 @@ use smr_rows::write::{self, Audience, Request, WriteError};
 use smr_text::layout::fitted;
 use tokio::task::spawn_blocking;
 
-use super::inspect::open_backup;
 use super::size::bytes_in_words;
+use super::stored_state::StoredState;
 use crate::destination::{Destination, Target};
 use crate::output::{Code, Output, Trouble};
 use crate::services;
@@ -23,7 +23,8 @@ use crate::stop::Stop;
 
 #[derive(Args)]
 pub(crate) struct Export {
-    /// The service's name, or the file of a backup; `-` is standard input.
+    /// The service's name, the file of a backup, or an archive: s3://BUCKET/PREFIX or its folder. `-` is
+    /// standard input.
     pub(super) service: String,
     /// Only this table, cell, counter or stream. CSV needs it if there are several.
     #[arg(long, value_name = "NAME")]
@@ -37,9 +38,8 @@ pub(crate) struct Export {
     /// Write CSV for a program: each text as it is, also one that a spreadsheet would run as a formula.
     #[arg(long)]
     plain: bool,
-    /// For an encrypted backup: read its passphrase from this file instead of the terminal.
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) stored: StoredState,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -56,8 +56,8 @@ enum Format {
 impl Export {
     pub(crate) fn run(&self, output: Output) -> Result<ExitCode, Trouble> {
         let job = self.job(output)?;
-        if services::is_file(&self.service) {
-            return job.read_backup(open_backup(&self.service, self.passphrase_file.as_deref(), output)?);
+        if let Some(backup) = self.stored.open(&self.service, output)? {
+            return job.read_backup(backup);
         }
         let ((dir, record), provider) = (services::service(&self.service)?, services::places()?);
         job.perform(async |request, file, bar| {

@@ -15,6 +15,7 @@ use crate::services;
 
 impl At<'_> {
     pub(super) fn export(&self, arguments: &Export) -> Result<ExitCode, Trouble> {
+        arguments.stored.check_at_offer(&arguments.service)?;
         if services::is_file(&arguments.service) {
             return arguments.run(self.output);
         }

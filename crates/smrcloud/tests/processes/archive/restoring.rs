@@ -35,6 +35,8 @@ async fn a_service_returns_under_its_key_to_just_before_a_wrong_command() {
     ward.0.run("for words in 'admit Ann' 'admit Bob' 'discharge Ann'; do smrcloud call ward $words; done");
     ward.0.run("smrcloud descriptor ward >../old.json; smrcloud down ward --erase");
     let before = ward.slot_of("DISCHARGE").await - 1;
+    let export = format!("smrcloud export ../store/ --passphrase-file ../passphrase --until {before}");
+    assert!(ward.0.run(&export).contains(r#""key":"Ann""#));
     let result: Value =
         serde_json::from_str(&ward.0.run(&format!("{RESTORE} --until {before} --json"))).unwrap();
     assert_eq!(result["restored"]["slot"], before);

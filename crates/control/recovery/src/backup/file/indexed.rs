@@ -1,4 +1,5 @@
-//! A backup that stays in its file. One pass verifies all of it, and notes where its chunks are.
+//! A backup that stays in its file. One pass verifies all of it, and notes where its chunks are. Readers take
+//! a point of an archive in the same form.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
@@ -6,15 +7,19 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use smr_archive::StreamKey;
+use smr_consensus::checkpoint::Checkpoint;
 use smr_crypto::Digest;
 use smr_os::files::FileError;
+use smr_replica::Snapshot;
+use smr_replica::system::SystemState;
 use smr_rows::state::{READ_BYTES, Sections, Wanted};
 use smr_state::{Chunk, Section};
+use smr_wire::Slot;
 
 use super::encrypted::Unopened;
 use super::{
-    BadBackup, Digesting, WITH_PROGRAM, check_digest, read_builds, read_chunk_count, read_form, read_number,
-    read_part, unread, verified_header, wrong,
+    Backup, BadBackup, Digesting, WITH_PROGRAM, check_digest, read_builds, read_chunk_count, read_form,
+    read_number, read_part, unread, verified_header, wrong,
 };
 use crate::sections::{Converted, Origin};
 
@@ -22,7 +27,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 pub struct IndexedBackup {
     pub(crate) origin: Origin,
-    pub(crate) pieces: Pieces,
+    pub(crate) pieces: Box<dyn Sections + Send>,
     pub(crate) converted: Option<Converted>,
 }
 
@@ -65,6 +70,21 @@ impl IndexedBackup {
         IndexedBackup::index(&backup.path, (&backup.begins, rest), key, kept, on_bytes)
     }
 
+    /// The state that a replay has reached after `slot`. It stays in memory.
+    #[must_use]
+    pub fn replayed(
+        Backup { contents, genesis, system, application, .. }: Backup,
+        slot: Slot,
+    ) -> IndexedBackup {
+        let state = Snapshot::new(&SystemState { slot, ..system }, Section::of_all(&application));
+        let checkpoint = Checkpoint { slot, digest: state.digest() };
+        IndexedBackup {
+            origin: Origin { blueprint: contents.record.blueprint, genesis, checkpoint },
+            pieces: Box::new(Converted { lengths: state.lengths(), state }),
+            converted: None,
+        }
+    }
+
     fn index(
         path: &Path,
         (begins, rest): (&[u8], &mut dyn Read),
@@ -82,11 +102,11 @@ impl IndexedBackup {
         let mut pieces =
             Pieces { path: path.to_owned(), file, stream, lengths: Vec::new(), pieces: Vec::new() };
         let origin = pieces.note_all(from, form, on_bytes).map_err(|error| unread(path, None, error))?;
-        Ok(IndexedBackup { origin, pieces, converted: None })
+        Ok(IndexedBackup { origin, pieces: Box::new(pieces), converted: None })
     }
 }
 
-pub(crate) struct Pieces {
+struct Pieces {
     path: PathBuf,
     file: File,
     /// For an encrypted file: its key, and the offset of its first segment with contents.
