@@ -53,7 +53,7 @@ def _measure(program: Path, folder: Path, rows: int, *, once: bool) -> None:
     _write(folder / "in.csv", ["key", *first], ([key, *value.values()] for key, value in _patients(rows)))
     expected = _digest(_patients(rows))
     for file in ["in.csv"] if once else ["in.csv", "in.csv.jsonl"]:
-        _run(program, folder, rows, "import", NAME, file, *_TABLE, "--replace")
+        _run(program, folder, rows, "import", NAME, file, *_TABLE, "--replace", "--no-counter")
         _run(program, folder, rows, "export", NAME, *_TABLE, "--output", f"{file}.jsonl")
         with (folder / f"{file}.jsonl").open(encoding="utf-8") as lines:
             found = _digest((row["key"], row["value"]) for row in map(json.loads, lines))

@@ -16,7 +16,8 @@ def run(service: Service, random: Random) -> None:
     rows = [{"table": _TABLE, "key": key, "value": {"name": "=Zoë\n", "n": random.random()}} for key in keys]
     service.note(f"{len(rows)} rows")
     (service.folder / "in.jsonl").write_text("\n".join(map(json.dumps, random.sample(rows, len(rows)))))
-    service.administer("import", NAME, "in.jsonl", "--table", _TABLE, "--replace", *service.as_client)
+    flags = ("--table", _TABLE, "--replace", "--no-counter")
+    service.administer("import", NAME, "in.jsonl", *flags, *service.as_client)
     exported = service.folder / "out.jsonl"
     exported.unlink(missing_ok=True)
     service.command.run("export", NAME, "--table", _TABLE, "--output", exported.name)

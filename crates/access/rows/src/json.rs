@@ -9,6 +9,11 @@ pub fn is_valid(text: &str) -> bool {
     text.trim_ascii().len() == text.len() && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
+/// Whether a valid value is a number.
+pub fn is_number(json: &str) -> bool {
+    json.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+}
+
 /// Appends `text` as a string.
 pub fn write_text(json: &mut Vec<u8>, text: &str) {
     serde_json::to_writer(json, text).expect("memory takes all bytes");

@@ -1,26 +1,34 @@
 //! Reads the input of `smrcloud import`. Memory does not grow with the number of rows.
 //!
 //! ```text
-//!   Input -> text -+-> JSON Lines ---------------------------------+-> Checked, in a file without a name
-//!                  +-> records -> header -+-> the CSV of an export -+
-//!                                         +-> columns, in two passes
+//!   Input -> text -+-> JSON Lines -> value -> scalar --------------------------+-> Checked, in a file
+//!                  +-> records -> header -+-> the CSV of an export ------------+   without a name
+//!                                         +-> dialect -> columns -> scalar ----+
 //! ```
 #![expect(clippy::disallowed_types, reason = "an input is larger than memory, and is read several times")]
 
+mod bytes;
 mod checked;
 mod column;
+mod copy_text;
 mod date;
+mod dialect;
 mod exported;
 mod header;
+mod key;
 mod lines;
+mod mongo;
 mod number;
 mod options;
 mod records;
+mod scalar;
 mod schema;
 mod sheet;
 #[cfg(test)]
 mod tests;
 mod text;
+mod time;
+mod value;
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -31,7 +39,10 @@ use smr_state::import::Form;
 use self::checked::Collector;
 pub use self::checked::{Batches, Checked, PROBLEMS_MAX};
 use self::header::Header;
-pub use self::options::{Charset, DateOrder, Decimal, Destination, Error, Kind, Options};
+pub use self::key::Numbered;
+pub use self::options::{
+    BytesForm, Charset, DateOrder, Decimal, Destination, Dialect, Error, Kind, Options, TimeUnit, Zone,
+};
 use self::schema::Schema;
 use self::text::Text;
 
@@ -75,7 +86,8 @@ impl Input {
         let (schema, mut rows) = (Schema::of(&to.schema), Collector::new(to, on_rows)?);
         let text = || Text::new(&self.0, options);
         let form = if lines::begins(text()?)? {
-            lines::read(text()?, &schema, options, &mut rows)?
+            options.refuse_dialect()?;
+            lines::read(&text, &schema, options, &mut rows)?
         } else {
             let header = Header::find(&text, &schema, options)?;
             if header.is_exported() && to.table.is_none() {
@@ -83,7 +95,7 @@ impl Input {
                 return Err(Error::new("it is the export of a table for spreadsheets", help));
             } else if header.is_exported() {
                 options.refuse_columns()?;
-                exported::read(header.records(text()?)?, &header, &mut rows)?;
+                exported::read(header.records(text()?, options)?, &header, &mut rows)?;
                 Form::Given
             } else {
                 sheet::read(&text, &header, &schema, options, &mut rows)?;

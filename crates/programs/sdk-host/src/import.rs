@@ -125,37 +125,53 @@ fn prepared(container: &Container, Row { key, value, .. }: &Row) -> Result<Vec<u
 /// `again` is the value as its type writes it.
 fn stored(mut row: Row, again: Option<Entry>) -> Result<Row, Problem> {
     if let Some(again) = again.and_then(|again| again.value) {
-        let unwritable = |_| Problem::new(row.line, "the program writes it as malformed JSON");
-        row.value = completed(row.value, &again).map_err(unwritable)?;
+        row.value = completed(row.value, &again).map_err(|why| Problem::new(row.line, why))?;
     }
     Ok(Row { value: smr_wire::encode(&row.value), ..row })
 }
 
-fn completed(given: Vec<u8>, again: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
-    if again == given || json::canonical(again)? == given {
+fn completed(given: Vec<u8>, again: &[u8]) -> Result<Vec<u8>, String> {
+    let unwritable = |_| "the program writes it as malformed JSON";
+    if again == given || json::canonical(again).map_err(unwritable)? == given {
         return Ok(given);
     }
-    let mut again = Json::parse(again)?;
-    keep_unknown(&mut again, Json::parse(&given)?);
+    let mut again = Json::parse(again).map_err(unwritable)?;
+    keep_given(&mut again, Json::parse(&given).map_err(unwritable)?)?;
     Ok(again.to_string().into_bytes())
 }
 
-/// Adds the fields that the type has dropped.
-fn keep_unknown(again: &mut Json, given: Json) {
+/// Adds the fields that the type has dropped. Fails if it has cut a time, as a `Date` of JavaScript does.
+fn keep_given(again: &mut Json, given: Json) -> Result<(), String> {
     match (again, given) {
         (Json::Object(again), Json::Object(given)) => {
             for (name, value) in given {
                 match again.get_mut(&name) {
-                    Some(known) => keep_unknown(known, value),
+                    Some(known) => keep_given(known, value)?,
                     None => drop(again.insert(name, value)),
                 }
             }
         }
         (Json::Array(again), Json::Array(given)) if again.len() == given.len() => {
-            again.iter_mut().zip(given).for_each(|(again, given)| keep_unknown(again, given));
+            again.iter_mut().zip(given).try_for_each(|(again, given)| keep_given(again, given))?;
+        }
+        (Json::String(again), Json::String(given))
+            if fraction(again).zip(fraction(&given)).is_some_and(|(kept, all)| kept.len() < all.len()) =>
+        {
+            return Err(format!(
+                "the program would store the time {given} as {again}; round it in the file, or give the \
+                 field a finer type"
+            ));
         }
         _ => {}
     }
+    Ok(())
+}
+
+/// The significant digits after the seconds, if `text` is a time as in RFC 3339.
+fn fraction(text: &str) -> Option<&str> {
+    let [_, _, _, _, b'-', _, _, b'-', _, _, b'T', _, _, b':', ..] = text.as_bytes() else { return None };
+    let after = text.split_once('.').map_or("", |(_, after)| after);
+    after.split(|it: char| !it.is_ascii_digit()).next().map(|digits| digits.trim_end_matches('0'))
 }
 
 /// A failure without its stack trace, whose paths and addresses differ between replicas. Python names the
@@ -177,6 +193,13 @@ mod tests {
         let given = br#"{"beds":[{"note":"x","size":"2"}],"old":1}"#;
         let row = completed(given.to_vec(), br#"{"open": true, "beds": [{"size": 2}]}"#).unwrap();
         assert_eq!(row, br#"{"beds":[{"note":"x","size":2}],"old":1,"open":true}"#);
+    }
+
+    #[test]
+    fn a_time_may_change_its_spelling_but_not_lose_digits() {
+        let stored = |given: &str| completed(given.into(), br#""2024-01-02T09:00:00.120Z""#);
+        assert!(stored(r#""2024-01-02T10:00:00.120000+01:00""#).is_ok());
+        assert!(stored(r#""2024-01-02T09:00:00.120456Z""#).unwrap_err().contains("round it"));
     }
 
     #[test]

@@ -46,7 +46,7 @@ fn reduce(schema: &mut Value) {
         match (keyword.as_str(), value) {
             ("properties" | "$defs", Value::Object(named)) => named.values_mut().for_each(reduce),
             ("anyOf" | "oneOf" | "allOf", Value::Array(choices)) => choices.iter_mut().for_each(reduce),
-            ("additionalProperties", other) => reduce(other),
+            ("additionalProperties" | "items", other) => reduce(other),
             ("required" | "enum", Value::Array(set)) => set.sort_by_cached_key(Value::to_string),
             (keyword, _) => return ["$ref", "type", "format", "const"].contains(&keyword),
         }

@@ -53,7 +53,7 @@ impl Container {
             Kind::Counter if declared.has_gaps() => {
                 return Container::Sequence(state.sequence(&declared.name));
             }
-            Kind::Counter => return Container::Counter(state.cell(&declared.name, || 0)),
+            Kind::Counter => return Container::Counter(state.counting_cell(&declared.name)),
             Kind::Stream => {
                 let stream = state.stream(&declared.name, stream_options(declared));
                 if let Some(exposed) = exposed.iter().find(|exposed| exposed.name == declared.name) {

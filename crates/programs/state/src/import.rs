@@ -1,8 +1,9 @@
 //! The commands of `smrcloud import`. The host answers them.
 //!
 //! ```text
-//!   a table   Describe, Begin, Add ... Add, Commit, Close        or, with bad rows: Problems, Forget
-//!   a verb    Check ... Check, Begin, Run ... Run, Problems, Close
+//!   a table   Describe, Begin, Counters, Add ... Add, Advance, Commit, Close
+//!             or, with bad rows: Problems, Forget
+//!   a verb    Begin, Check ... Check, Recall ... Recall, Run ... Run, Problems, Close
 //! ```
 //!
 //! The state counts the rows of an import. A step with another position has no effect, so a client may repeat
@@ -11,7 +12,7 @@
 //! A request stands at the end of its command. So a command with [`Step::Run`] begins with the verb of its
 //! row, and pauses, quarantines and metrics of that verb cover it.
 
-use std::fmt;
+use std::{fmt, io};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::{Digest, PublicKey};
@@ -65,6 +66,12 @@ pub enum Request {
     Check(Vec<Row>),
     /// Continues one import.
     Step(Id, Step),
+    /// Asks for all counters and sequences. The grant names this table.
+    Counters(String),
+    /// Asks whether a command with one of these marks has run. See [`Step::Run`].
+    Recall(Vec<Digest>),
+    /// Removes these marks.
+    Unmark(Vec<Digest>),
 }
 
 /// A part of an import.
@@ -72,13 +79,19 @@ pub enum Request {
 #[expect(missing_docs, reason = "the fields have the meanings of `Progress` and `Row`")]
 pub enum Step {
     /// Opens the import, unless the state knows it.
-    Begin { rows: u64, replaces: bool },
+    Begin { rows: u64, existing: Existing },
     /// Adds rows to the hidden table.
     Add { position: u64, rows: Vec<Row>, form: Form },
-    /// Replaces the table and its indexes by the hidden ones.
-    Commit { replaces: bool },
-    /// Executes the bytes before the request as a command.
-    Run { position: u64, line: u64 },
+    /// Makes the rows of the hidden table visible, with their indexes.
+    Commit { existing: Existing },
+    /// Executes the bytes before the request as a command. If that succeeds, the state keeps the mark, a
+    /// digest of the row. A request of format 11 ends before it.
+    Run {
+        position: u64,
+        line: u64,
+        #[borsh(deserialize_with = "unless_ended")]
+        mark: Option<Digest>,
+    },
     /// Passes a row whose command has ended with a fault.
     Skip { position: u64, problem: Problem },
     /// Asks for a page of problems.
@@ -87,6 +100,38 @@ pub enum Step {
     Close,
     /// Removes the import, also a closed one.
     Forget,
+    /// Raises a counter to at least this number, if the commit would succeed now. It precedes the commit,
+    /// since a running command may have drawn a lower number and not yet written its row.
+    Advance { counter: Count, existing: Existing },
+}
+
+/// The treatment of the rows that a table has. Format 11 has the first two as a `bool`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub enum Existing {
+    /// The table must be empty.
+    Refuse,
+    /// They are deleted.
+    Replace,
+    /// They stay, and no imported row may conflict with one.
+    Keep,
+}
+
+/// A counter or a sequence.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Count {
+    /// Of its collection.
+    pub name: String,
+    /// The last number that it gave out.
+    pub number: u64,
+}
+
+/// An imported row that cannot stand beside the rows of the table.
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Conflict {
+    /// The [`key_digest`] of the imported row.
+    pub key: Digest,
+    /// For people.
+    pub reason: String,
 }
 
 /// A row of the input.
@@ -140,7 +185,7 @@ pub struct Progress {
     pub position: u64,
     /// Number of refused rows.
     pub problems: u64,
-    /// Whether the table was replaced, or all commands have run.
+    /// Whether the table has its rows, or all commands have run.
     pub is_complete: bool,
     /// Whether a client has reported its result.
     pub is_closed: bool,
@@ -165,6 +210,10 @@ pub enum Answer {
     Problems(Vec<Problem>),
     /// The request has had no effect.
     Refused(Refusal),
+    /// To [`Request::Counters`].
+    Counters(Vec<Count>),
+    /// The place of the first of the marks that the state has, or had before [`Request::Unmark`].
+    Marked(Option<u32>),
 }
 
 /// The reason why a request has no effect.
@@ -191,6 +240,8 @@ pub enum Refusal {
     Released,
     #[error("line {} cannot run now: {}", .0.line, .0.reason)]
     NoRoom(Problem),
+    #[error("{count} of the rows conflict with rows of the table")]
+    Conflicts { count: u64, first: Vec<Conflict> },
 }
 
 impl Request {
@@ -224,9 +275,9 @@ impl Request {
     #[must_use]
     pub fn table(&self) -> Option<&str> {
         match self {
-            Request::Describe(table) => Some(table),
+            Request::Describe(table) | Request::Counters(table) => Some(table),
             Request::Cancel(target) | Request::Step(Id { target, .. }, _) => target.table(),
-            Request::List | Request::Check(_) => None,
+            Request::List | Request::Check(_) | Request::Recall(_) | Request::Unmark(_) => None,
         }
     }
 }
@@ -263,6 +314,15 @@ impl Problem {
     /// Cuts a long reason.
     pub fn new(line: u64, reason: impl fmt::Display) -> Problem {
         Problem { line, reason: reason.to_string().chars().take(REASON_CHARS_MAX).collect(), earlier: None }
+    }
+}
+
+fn unless_ended(reader: &mut impl io::Read) -> io::Result<Option<Digest>> {
+    let mut tag = [0];
+    if reader.read(&mut tag)? == 0 {
+        Ok(None)
+    } else {
+        Option::deserialize_reader(&mut io::Read::chain(&tag[..], reader))
     }
 }
 

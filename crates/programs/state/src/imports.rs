@@ -3,11 +3,15 @@
 //!
 //! ```text
 //!   PREFIX              the progress of each open import by its target, and of the closed ones
+//!   PREFIX marks        a digest of each row that has run through a verb
 //!   PREFIX target part  the problems of an open import, its rows, and each of its indexes
 //! ```
 //!
 //! One key lock orders all their changes.
 
+mod appending;
+mod counters;
+mod marks;
 mod table;
 
 use std::ops::Bound;
@@ -19,7 +23,7 @@ use smr_scheduler::Span;
 use smr_wire::{Timestamp, encode};
 
 use crate::State;
-use crate::import::{Id, Problem, Progress, Refusal, Target};
+use crate::import::{Existing, Id, Problem, Progress, Refusal, Target};
 use crate::stored::{has_entries, untyped};
 use crate::transaction::{Transaction, lock_key};
 use crate::tree::Tree;
@@ -86,11 +90,12 @@ impl Imports<'_> {
         self.get(&open_key(&id.target)).filter(|open| open.id == *id).ok_or(Refusal::NotOpen)
     }
 
-    pub fn begin(&self, id: &Id, rows: u64, replaces: bool) -> Result<Progress, Refusal> {
+    pub fn begin(&self, id: &Id, rows: u64, existing: Existing) -> Result<Progress, Refusal> {
         let table = id.target.table().map(|name| self.table(name)).transpose()?;
         let program = table.map(|table| self.program(table)).unwrap_or_default();
-        let may_fill = table.is_some_and(|table| replaces || !has_entries(&table.unordered()));
-        let is_occupied = table.is_some() && !may_fill;
+        let may_fill =
+            table.is_some_and(|table| existing == Existing::Replace || !has_entries(&table.unordered()));
+        let is_occupied = table.is_some() && !may_fill && existing == Existing::Refuse;
         // Another input takes the place of an import that has nothing to lose.
         let is_needed = |open: &Progress| {
             open.position > 0 && (table.is_none() || (!open.is_complete && open.program == program))

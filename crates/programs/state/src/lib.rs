@@ -75,7 +75,7 @@ mod view;
 mod writes;
 mod written;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -132,6 +132,8 @@ pub struct State {
     indexes: Vec<Arc<stripes::Indexed>>,
     /// The names of those `tables` that a checkpoint has only with entries.
     optional: Vec<String>,
+    /// The names of those `tables` that are counters or sequences.
+    counters: BTreeSet<String>,
     /// Oldest first.
     migrations: Vec<Migration>,
     /// The containers that only other versions of the program declare, and the record of migrations.
@@ -192,7 +194,7 @@ impl State {
     /// # Panics
     /// If a container has this name already.
     pub fn counter(&mut self, name: &str) -> Counter {
-        Counter::new(self.cell(name, || 0))
+        Counter::new(self.counting_cell(name))
     }
 
     /// Adds a sequence, whose first number is 1.

@@ -1,5 +1,6 @@
 //! `smrcloud import`: brings the rows of a file, or the keys of an etcd, into a service.
 
+mod counters;
 mod etcd;
 mod job;
 mod marks;
@@ -12,9 +13,10 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use smr_state::import::{Answer, Request, Target};
+use smr_state::import::{Answer, Existing, Request, Target};
 use smr_text::layout::fitted;
 
+use self::counters::Numbering;
 use self::etcd::Etcd;
 use self::job::{Job, Repeats};
 use self::reading::Reading;
@@ -30,7 +32,7 @@ const WAYS: [&str; 5] = ["table", "via", "list", "from_etcd", "from_snapshot"];
 pub(crate) struct Import {
     /// The service's name, or a file of `smrcloud descriptor`.
     pub(super) service: String,
-    /// JSON Lines or CSV; - is standard input.
+    /// JSON Lines, CSV, or the text of PostgreSQL's COPY; - is standard input.
     #[arg(required_unless_present_any = ["from_etcd", "from_snapshot", "list", "cancel"])]
     #[arg(conflicts_with_all = ["Etcd", "list"])]
     file: Option<PathBuf>,
@@ -40,11 +42,20 @@ pub(crate) struct Import {
     /// Delete the rows that the table has.
     #[arg(long, conflicts_with_all = ["via", "list", "from_etcd", "from_snapshot"])]
     replace: bool,
+    /// Keep the rows that the table has. A conflict with one of them refuses the whole file.
+    #[arg(long, conflicts_with_all = ["replace", "via", "list", "from_etcd", "from_snapshot"])]
+    append: bool,
+    /// The counter or sequence that numbers the keys. It advances to the highest imported number.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["via", "list", "from_etcd", "from_snapshot"])]
+    counter: Option<String>,
+    /// No counter or sequence numbers the keys. Otherwise keys above the number of one are refused.
+    #[arg(long, conflicts_with_all = ["counter", "via", "list", "from_etcd", "from_snapshot"])]
+    no_counter: bool,
     /// Run this command for each row, in the order of the file.
     #[arg(long, value_name = "VERB")]
     via: Option<String>,
-    /// With --via: run all rows of a new file, also those that an earlier import has run. Otherwise the file
-    /// is refused if it has one of the rows that the service remembers: up to 48 of each earlier file.
+    /// With --via: run all rows of a new file, also those that an earlier import has run. Otherwise a file
+    /// with such a row is refused.
     #[arg(long, conflicts_with_all = ["table", "list", "cancel", "from_etcd", "from_snapshot"])]
     run_twice: bool,
     /// Show the imports that have begun and not ended.
@@ -74,7 +85,8 @@ impl Import {
             return self.etcd.run(&self.service, self.key.as_deref(), output);
         }
         let mut session = Session::new(&self, administration, name)?;
-        let Some(target) = self.table.clone().map(Target::Table).or(self.via.map(Target::Verb)) else {
+        let Some(target) = self.table.clone().map(Target::Table).or(self.via.clone().map(Target::Verb))
+        else {
             return list("open", session.ask(&Request::List)?, output);
         };
         let Some(file) = &self.file else {
@@ -83,10 +95,23 @@ impl Import {
         let job = Job::read(session, target, (file, &self.reading.options()), output)?;
         match self.table {
             _ if self.cancel => list("cancelled", job.cancel()?, output),
-            Some(_) => job.fill_table(self.replace),
+            Some(_) => job.fill_table(self.existing(), self.numbering()),
             None if self.run_twice => job.run_commands(Repeats::Run),
             None => job.run_commands(Repeats::Refuse),
         }
+    }
+
+    fn existing(&self) -> Existing {
+        match (self.replace, self.append) {
+            (true, _) => Existing::Replace,
+            (_, true) => Existing::Keep,
+            _ => Existing::Refuse,
+        }
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        let unnamed = if self.no_counter { Numbering::None } else { Numbering::Unknown };
+        self.counter.as_deref().map_or(unnamed, Numbering::By)
     }
 }
 

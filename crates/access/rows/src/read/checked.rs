@@ -8,8 +8,9 @@ use std::io::{BufReader, BufWriter, Seek, Write};
 use borsh::BorshDeserialize;
 use smr_crypto::Digest;
 use smr_crypto::digest::Hasher;
-use smr_state::import::{Form, Problem, Row, key_digest};
+use smr_state::import::{Conflict, Form, Problem, Row, key_digest};
 
+use super::key::{Numbered, number_in};
 use super::options::{Destination, Error};
 use crate::json;
 
@@ -32,6 +33,8 @@ pub struct Checked {
     pub form: Form,
     /// Of the good rows.
     pub digest: Digest,
+    /// The row with the highest number in its key.
+    pub highest: Option<Numbered>,
 }
 
 impl Checked {
@@ -51,18 +54,39 @@ impl Checked {
     /// # Errors
     /// Of the temporary file.
     pub fn name_earlier_lines(&mut self, problems: &mut [Problem]) -> Result<(), Error> {
-        let mut lines = BTreeMap::from_iter(problems.iter().filter_map(|it| Some((it.earlier?, None))));
+        let lines = self.lines_of(problems.iter().filter_map(|it| it.earlier))?;
+        for problem in problems {
+            let line = problem.earlier.and_then(|key| lines[&key]);
+            problem.reason.extend(line.map(|line| format!(" (line {line})")));
+        }
+        Ok(())
+    }
+
+    /// The conflicts as problems, in the order of their lines.
+    ///
+    /// # Errors
+    /// Of the temporary file.
+    pub fn locate(&mut self, conflicts: &[Conflict]) -> Result<Vec<Problem>, Error> {
+        let lines = self.lines_of(conflicts.iter().map(|it| it.key))?;
+        let located = conflicts.iter().filter_map(|it| Some(Problem::new(lines[&it.key]?, &it.reason)));
+        let mut problems = Vec::from_iter(located);
+        problems.sort_by_key(|problem| problem.line);
+        Ok(problems)
+    }
+
+    /// The first line with each of these [keys](key_digest).
+    fn lines_of(
+        &mut self,
+        keys: impl Iterator<Item = Digest>,
+    ) -> Result<BTreeMap<Digest, Option<u64>>, Error> {
+        let mut lines = BTreeMap::from_iter(keys.map(|key| (key, None)));
         let mut rows = self.from(0)?;
         while !lines.is_empty()
             && let Some(row) = rows.row()?
         {
             lines.entry(key_digest(&row.key)).and_modify(|line| *line = line.or(Some(row.line)));
         }
-        for problem in problems {
-            let line = problem.earlier.and_then(|key| lines[&key]);
-            problem.reason.extend(line.map(|line| format!(" (line {line})")));
-        }
-        Ok(())
+        Ok(lines)
     }
 }
 
@@ -141,6 +165,7 @@ pub(super) struct Collector<'a> {
     rows: u64,
     bad: u64,
     problems: Vec<Problem>,
+    highest: Option<Numbered>,
     pub(super) notes: Vec<String>,
 }
 
@@ -148,7 +173,17 @@ impl<'a> Collector<'a> {
     pub(super) fn new(to: &'a Destination, on_rows: &'a dyn Fn(u64)) -> Result<Collector<'a>, Error> {
         let file = BufWriter::new(tempfile::tempfile().map_err(Error::Temporary)?);
         let hasher = Hasher::new("SMRCLOUD-IMPORTED-ROWS-V1");
-        Ok(Collector { to, on_rows, file, hasher, rows: 0, bad: 0, problems: Vec::new(), notes: Vec::new() })
+        Ok(Collector {
+            to,
+            on_rows,
+            file,
+            hasher,
+            rows: 0,
+            bad: 0,
+            problems: Vec::new(),
+            highest: None,
+            notes: Vec::new(),
+        })
     }
 
     pub(super) fn table(&self) -> Option<&'a str> {
@@ -169,6 +204,7 @@ impl<'a> Collector<'a> {
         };
         match entry.and_then(fitting) {
             Ok(Entry { key, value }) => {
+                self.highest = self.highest.max(number_in(&key).map(|number| Numbered { number, line }));
                 let bytes = smr_wire::encode(&Row { line, key, value });
                 self.hasher.part(&bytes);
                 self.file.write_all(&bytes).map_err(Error::Temporary)?;
@@ -187,12 +223,12 @@ impl<'a> Collector<'a> {
 
     /// An input without rows is refused, since a failed export must not empty a table.
     pub(super) fn finish(self, form: Form) -> Result<Checked, Error> {
-        let Collector { to, file, hasher, rows, bad, problems, notes, .. } = self;
+        let Collector { to, file, hasher, rows, bad, problems, highest, notes, .. } = self;
         if rows + bad == 0 {
             let of = to.table.as_ref().map(|table| format!(" of `{table}`")).unwrap_or_default();
             return Err(Error::new(format!("it has no rows{of}"), "check the program that has written it"));
         }
         let file = file.into_inner().map_err(|error| Error::Temporary(error.into_error()))?;
-        Ok(Checked { file, rows, bad, problems, notes, form, digest: hasher.finish() })
+        Ok(Checked { file, rows, bad, problems, notes, form, digest: hasher.finish(), highest })
     }
 }

@@ -1,157 +1,126 @@
 //! Turns the cells of a column into JSON.
-//!
-//! `1.234` and `01/02/2024` have two readings. A flag decides between them, or else the cells of the same
-//! column that have only one. Without either, the cell is refused.
 
+use smr_text::shell;
 use smr_text::words::quoted;
 
-use super::options::{DateOrder, Decimal, Kind, Options};
+use super::dialect::Cell;
+use super::options::{Decimal, Kind, Options};
+use super::scalar::Scalars;
 use super::schema::Field;
-use super::{date, number};
+use super::value::Values;
+use super::{number, time};
 use crate::json;
 
-pub(super) struct Column {
+pub(super) struct Column<'a> {
     pub(super) index: usize,
+    title: &'a str,
     pub(super) field: Field,
     /// The types that all cells so far have, the preferred one first. Text is the last resort.
     kinds: Vec<Kind>,
-    numbers: Convention<Decimal>,
-    dates: Convention<DateOrder>,
+    /// Whether all cells so far look like `17.0`.
+    has_only_whole_floats: bool,
+    scalars: Scalars<'a>,
 }
 
-impl Column {
-    pub(super) fn new(index: usize, field: Field, options: &Options) -> Column {
+impl<'a> Column<'a> {
+    pub(super) fn new(index: usize, title: &'a str, field: Field, options: &'a Options) -> Column<'a> {
         let any = || vec![Kind::Boolean, Kind::Number, Kind::Date, Kind::DateTime];
         Column {
             index,
-            kinds: field.kind.map_or_else(any, |kind| vec![kind]),
+            title,
+            kinds: field.of.kind.map_or_else(any, |kind| vec![kind]),
             field,
-            numbers: Convention::new([Decimal::Point, Decimal::Comma], options.decimal, number::read),
-            dates: Convention::new([DateOrder::DayFirst, DateOrder::MonthFirst], options.dates, date::read),
+            has_only_whole_floats: options.type_of(title).is_none() && !options.is_postgres(),
+            scalars: Scalars::new(
+                options,
+                options.decimal.or(options.is_postgres().then_some(Decimal::Point)),
+            ),
         }
     }
 
     /// Sees each cell before the first one is converted.
-    pub(super) fn observe(&mut self, cell: &str) {
-        let (cell, is_declared) = (cell.trim(), self.field.kind.is_some());
-        if cell.is_empty() {
-            return;
-        }
-        self.kinds.retain(|kind| {
-            let fits = match kind {
-                Kind::Boolean => ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(cell)),
-                Kind::Integer | Kind::Number => self.numbers.observe(cell) && !number::is_code(cell),
-                Kind::Date => self.dates.observe(cell) && !cell.contains(':'),
-                Kind::DateTime => self.dates.observe(cell),
-                Kind::Text | Kind::Json => true,
-            };
-            fits || is_declared
-        });
+    pub(super) fn observe(&mut self, cell: Cell<'_>) {
+        let (Cell::Text(text), is_declared) = (cell, self.field.of.kind.is_some()) else { return };
+        self.has_only_whole_floats &= text.is_empty() || number::is_whole_float(text);
+        self.kinds.retain(|kind| self.scalars.observe(*kind, text.trim()) || is_declared);
     }
 
     pub(super) fn kind(&self) -> Kind {
         self.kinds.first().copied().unwrap_or(Kind::Text)
     }
 
+    /// Whether spaces and an empty cell can be a part of its values.
+    pub(super) fn is_text(&self) -> bool {
+        matches!(self.kind(), Kind::Text | Kind::Bytes | Kind::Base64 | Kind::Utf8)
+    }
+
     /// Appends the value of a cell. Returns false if the row lacks the field.
-    pub(super) fn write(&self, cell: &str, out: &mut Vec<u8>) -> Result<bool, String> {
-        let Field { name, is_required, takes_null, .. } = &self.field;
-        let is_text = self.kind() == Kind::Text;
-        match if is_text { cell } else { cell.trim() } {
-            "" if !is_required => return Ok(false),
-            "" if *takes_null => out.extend(b"null"),
-            _ if is_text => json::write_text(out, cell),
-            "" => return Err(format!("`{name}` is empty, but needs a value")),
-            cell => {
-                let value = self.value(cell).map_err(|why| format!("`{name}`: {} {why}", quoted(cell)))?;
-                match self.kind() {
-                    Kind::Date | Kind::DateTime => json::write_text(out, &value),
-                    _ => out.extend(value.as_bytes()),
-                }
+    pub(super) fn write(
+        &self,
+        cell: Cell<'_>,
+        values: &Values<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, String> {
+        let (Field { name, is_required, of }, options) = (&self.field, self.scalars.options);
+        let text = match cell {
+            Cell::Text(text) if self.is_text() => text,
+            Cell::Text(text) if !text.trim().is_empty() => text.trim(),
+            _ if !is_required && options.is_default_if_null(self.title) => return Ok(false),
+            _ if of.takes_null || (cell == Cell::Null && of.kind.is_none()) => {
+                out.extend(b"null");
+                return Ok(true);
             }
+            Cell::Null if *is_required => {
+                return Err(format!("`{name}` is NULL, but needs a value; export it with COALESCE"));
+            }
+            Cell::Null => {
+                let flag = format!("--default-if-null {}", shell::quoted(self.title));
+                return Err(format!(
+                    "`{name}` is NULL, which the field does not take; {flag} gives its default"
+                ));
+            }
+            _ if !is_required => return Ok(false),
+            _ if self.is_text() => "",
+            _ => return Err(format!("`{name}` is empty, but needs a value")),
+        };
+        let refuse = |why: &str| format!("`{name}`: {} {why}", quoted(text));
+        match self.kind() {
+            Kind::Text if self.has_only_whole_floats && !text.is_empty() => {
+                return Err(refuse(&whole_float_advice(self.title)));
+            }
+            Kind::Json if json::is_valid(text) => values.write(self.title, text, Some(of), out)?,
+            Kind::Json if text.starts_with('{') && !text.contains("\":") => {
+                return Err(refuse("is no JSON; export an array of PostgreSQL with to_json(COLUMN)"));
+            }
+            Kind::Json => return Err(refuse("is no JSON; write a list as [\"a\", \"b\"]")),
+            Kind::DateTime if of.kind.is_none() => self.write_any_time(text, out).map_err(refuse)?,
+            Kind::Integer if self.is_for_text(values) => {
+                json::write_text(out, &self.scalars.integer(text).map_err(refuse)?);
+            }
+            kind => self.scalars.write(kind, text, out).map_err(refuse)?,
         }
         Ok(true)
     }
 
-    fn value(&self, cell: &str) -> Result<String, &'static str> {
-        match self.kind() {
-            Kind::Number => self.number(cell),
-            Kind::Integer => self.number(cell).and_then(|it| number::check_integer(&it).map(|()| it)),
-            Kind::Boolean => boolean(cell).map(|it| it.to_string()).ok_or("is neither true nor false"),
-            Kind::Date => match self.date(cell)?.trim_end_matches(MIDNIGHT) {
-                date if date.contains('T') => Err("has a time, but the field takes only a date"),
-                date => Ok(date.to_owned()),
-            },
-            Kind::DateTime => self.date(cell).map(|it| if it.contains('T') { it } else { it + MIDNIGHT }),
-            _ if json::is_valid(cell) => Ok(cell.to_owned()),
-            _ => Err("is no JSON; write a list as [\"a\", \"b\"]"),
-        }
+    /// The program has not said that it takes an instant, so a time needs no zone.
+    fn write_any_time(&self, text: &str, out: &mut Vec<u8>) -> Result<(), &'static str> {
+        let read = self.scalars.date(text)?;
+        let is_instant = time::has_offset(&read) || self.scalars.options.time_zone.is_some();
+        self.scalars.write_time(if is_instant { Kind::DateTime } else { Kind::LocalDateTime }, &read, out)
     }
 
-    fn number(&self, cell: &str) -> Result<String, &'static str> {
-        self.numbers.read(cell).map_err(|why| match why {
-            Unread::Ambiguous => "is ambiguous; add --decimal point or --decimal comma",
-            Unread::Contradicts => "does not fit --decimal",
-            Unread::Malformed => "is no number of plain digits",
-        })
-    }
-
-    fn date(&self, cell: &str) -> Result<String, &'static str> {
-        self.dates.read(cell).map_err(|why| match why {
-            Unread::Ambiguous => "is ambiguous; add --dates dmy or --dates mdy",
-            Unread::Contradicts => "does not fit --dates",
-            Unread::Malformed => date::advice(cell),
-        })
+    /// Whether the program declares text, whatever `--type` states.
+    fn is_for_text(&self, values: &Values<'_>) -> bool {
+        self.scalars.options.type_of(self.title).is_some()
+            && values.schema.field(&self.field.name).is_some_and(|it| it.of.kind == Some(Kind::Text))
     }
 }
 
-const MIDNIGHT: &str = "T00:00:00";
-
-/// The choice between two ways to write a value.
-struct Convention<T> {
-    ways: [T; 2],
-    stated: Option<T>,
-    read: fn(&str, T) -> Option<String>,
-    /// For each way, whether a cell fits only that one.
-    is_shown: [bool; 2],
-}
-
-enum Unread {
-    Ambiguous,
-    Contradicts,
-    Malformed,
-}
-
-impl<T: Copy + PartialEq> Convention<T> {
-    fn new(ways: [T; 2], stated: Option<T>, read: fn(&str, T) -> Option<String>) -> Convention<T> {
-        Convention { ways, stated, read, is_shown: [false; 2] }
-    }
-
-    /// Returns whether the cell has a reading.
-    fn observe(&mut self, cell: &str) -> bool {
-        let [first, second] = self.ways.map(|way| (self.read)(cell, way).is_some());
-        self.is_shown[usize::from(second)] |= first != second;
-        first || second
-    }
-
-    fn read(&self, cell: &str) -> Result<String, Unread> {
-        match (self.ways.map(|way| (self.read)(cell, way)), self.stated, self.is_shown) {
-            ([None, None], ..) => Err(Unread::Malformed),
-            ([first, second], Some(way), _) => {
-                if way == self.ways[0] { first } else { second }.ok_or(Unread::Contradicts)
-            }
-            ([Some(only), None] | [None, Some(only)], ..) => Ok(only),
-            ([Some(first), Some(second)], ..) if first == second => Ok(first),
-            ([Some(shown), _], _, [true, false]) | ([_, Some(shown)], _, [false, true]) => Ok(shown),
-            _ => Err(Unread::Ambiguous),
-        }
-    }
-}
-
-/// Spreadsheets write these in the language of their user.
-fn boolean(cell: &str) -> Option<bool> {
-    let word = cell.to_lowercase();
-    let is_in = |words: &str| words.split(' ').any(|it| it == word);
-    let is_true = is_in("true yes t y 1 wahr ja vrai oui verdadero verdadeiro vero waar");
-    (is_true || is_in("false no f n 0 falsch nein faux non falso onwaar")).then_some(is_true)
+pub(super) fn whole_float_advice(title: &str) -> String {
+    let flag = |kind: &str| format!("--type {}", shell::quoted(&format!("{title}={kind}")));
+    format!(
+        "may be an id that was saved as a float; {} drops the fraction, and {} keeps it",
+        flag("integer"),
+        flag("text")
+    )
 }

@@ -1,4 +1,4 @@
-//! Dates and times as spreadsheets write them.
+//! Dates and times as spreadsheets and databases write them.
 
 use super::number::is_digits;
 use super::options::DateOrder;
@@ -8,7 +8,7 @@ const MONTHS: &str = "january february march april may june july august septembe
 /// The date as in RFC 3339, with its time if it has one. An offset is neither added nor changed.
 pub(super) fn read(text: &str, order: DateOrder) -> Option<String> {
     let Some(colon) = text.find(':') else { return date(text, order) };
-    let (day, clock) = text.split_at(text[..colon].rfind([' ', 'T'])?);
+    let (day, clock) = text.split_at(text[..colon].rfind([' ', 'T', 't'])?);
     Some(format!("{}T{}", date(day, order)?, time(&clock[1..])?))
 }
 
@@ -16,8 +16,12 @@ pub(super) fn read(text: &str, order: DateOrder) -> Option<String> {
 pub(super) fn advice(text: &str) -> &'static str {
     let day = text.split(' ').next().unwrap_or_default();
     match Vec::from_iter(day.split(['-', '/', '.', ',']))[..] {
-        [days] | [days, _] if days.len() <= 5 && is_digits(days) => {
-            "is no date, but may be the serial number of one; format the column as a date"
+        [days] | [days, _] if (1..=5).contains(&days.len()) && is_digits(days) => {
+            "is no date, but may be the serial number of one; format it as a date, or see --unix-times"
+        }
+        [count] | [count, _] | ["", count] | ["", count, _] if !count.is_empty() && is_digits(count) => {
+            "is a number, not a date such as 2024-01-31; if it counts from 1970, add --unix-times seconds or \
+             --unix-times milliseconds"
         }
         [first, _, last] if first.len() <= 2 && last.len() == 2 => {
             "has no century; save years with four digits"
@@ -78,8 +82,13 @@ fn offset(text: &str) -> Option<String> {
         "Z" | "z" | "UTC" | "GMT" => Some(format!("Z{zone}")),
         _ => {
             let (hours, minutes) = text.strip_prefix(['+', '-'])?.split_at_checked(2)?;
-            let minutes = if minutes.is_empty() { 0 } else { number(minutes.trim_start_matches(':'), 2)? };
-            (number(hours, 2)? < 24 && minutes < 60).then(|| format!("{}:{minutes:02}{zone}", &text[..3]))
+            let minutes = minutes.trim_start_matches(':');
+            let (minutes, seconds) = minutes.split_at(minutes.find(':').unwrap_or(minutes.len()));
+            let minutes = if minutes.is_empty() { 0 } else { number(minutes, 2)? };
+            let is_valid = number(hours, 2)? < 24
+                && minutes < 60
+                && (seconds.is_empty() || (seconds.len() == 3 && number(&seconds[1..], 2)? < 60));
+            is_valid.then(|| format!("{}:{minutes:02}{seconds}{zone}", &text[..3]))
         }
     }
 }

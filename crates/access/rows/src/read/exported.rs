@@ -15,11 +15,12 @@ pub(super) fn read(mut records: Records<'_>, header: &Header, rows: &mut Collect
     while let Some(record) = records.next()? {
         rows.add(record.line, entry(header, &record))?;
     }
-    if records.text.lacks_end {
-        let help = "export again; if the file is complete, add a line end to it";
-        return Err(Error::new("its last line has no end, so the export may have been cut off", help));
-    }
-    Ok(())
+    if records.text.lacks_end { Err(cut_off()) } else { Ok(()) }
+}
+
+pub(super) fn cut_off() -> Error {
+    let help = "export again; if the file is complete, add a line end to it";
+    Error::new("its last line has no end, so the export may have been cut off", help)
 }
 
 fn entry(header: &Header, record: &Record) -> Result<Entry, String> {

@@ -17,7 +17,7 @@ const RECORDS_MAX: usize = 32;
 
 pub(super) struct Header {
     pub(super) names: Record,
-    separator: u8,
+    pub(super) separator: u8,
     /// The line of an earlier record that has a value for each column.
     row_above: Option<u64>,
     /// Whether the options ask for plain rows.
@@ -35,17 +35,17 @@ impl Header {
         let known = |names: &Record| names.filled().filter(is_known).count();
         let rank = |names: &Record| (known(names), names.filled().count(), Reverse(names.line));
         // `--key-column _key` alone only describes an export.
-        let is_plain = options
-            .key_column
-            .as_deref()
-            .is_some_and(|name| name != cell::KEY || options.columns().next().is_some());
+        let is_other = |name: &str| name != cell::KEY || options.columns().next().is_some();
+        let is_plain = options.is_postgres() || options.key_column.as_deref().is_some_and(is_other);
+        // A database writes no title.
+        let header_line = options.header_line.or(options.is_postgres().then_some(1));
         let stated = options.separator.or(announced(text()?)?);
         let (mut best, mut failure) = (None::<Header>, None);
         for &separator in stated.as_ref().map_or(SEPARATORS, std::slice::from_ref) {
-            let first = options.header_line.unwrap_or(1);
+            let first = header_line.unwrap_or(1);
             let (mut records, mut above) =
-                (from_line(text()?, first, separator, Spaces::Dropped)?, Vec::new());
-            while above.len() < options.header_line.map_or(RECORDS_MAX, |_| 1)
+                (from_line(text()?, first, separator, Spaces::Dropped, options)?, Vec::new());
+            while above.len() < header_line.map_or(RECORDS_MAX, |_| 1)
                 && let Ok(Some(names)) = records.next().map_err(|error| failure.get_or_insert(error))
             {
                 let width = names.filled().count();
@@ -57,13 +57,14 @@ impl Header {
             }
         }
         match (best, failure) {
-            (Some(header), _) if known(&header.names) > 0 => header.checked(text),
+            (Some(header), _) if known(&header.names) > 0 => header.checked(text, options),
             (_, Some(failure)) => Err(failure),
-            (Some(header), _) if schema.fields.is_empty() => header.checked(text),
+            (Some(header), _) if schema.fields.is_empty() => header.checked(text, options),
             _ => Err(Error::new(
                 "it has no header that names a field",
                 format!(
-                    "the fields are {}; see --rename, --separator and --header-line",
+                    "the fields are {}; see --rename, --separator and --header-line. COPY of \
+                     PostgreSQL writes a header only with HEADER",
                     enumeration(&schema.names())
                 ),
             )),
@@ -75,8 +76,8 @@ impl Header {
     }
 
     /// Those below it.
-    pub(super) fn records<'a>(&self, text: Text<'a>) -> Result<Records<'a>, Error> {
-        let mut records = self.with_records(text)?;
+    pub(super) fn records<'a>(&self, text: Text<'a>, options: &'a Options) -> Result<Records<'a>, Error> {
+        let mut records = self.with_records(text, options)?;
         records.next()?;
         Ok(records)
     }
@@ -97,13 +98,13 @@ impl Header {
         }
     }
 
-    fn with_records<'a>(&self, text: Text<'a>) -> Result<Records<'a>, Error> {
+    fn with_records<'a>(&self, text: Text<'a>, options: &'a Options) -> Result<Records<'a>, Error> {
         let spaces = if self.is_exported() { Spaces::Kept } else { Spaces::Dropped };
-        from_line(text, self.names.line, self.separator, spaces)
+        from_line(text, self.names.line, self.separator, spaces, options)
     }
 
     /// Sorting a sheet can move its header among the rows.
-    fn checked(self, text: Opener<'_>) -> Result<Header, Error> {
+    fn checked(self, text: Opener<'_>, options: &Options) -> Result<Header, Error> {
         let line = self.names.line;
         if let Some(above) = self.row_above {
             return Err(Error::new(
@@ -112,14 +113,20 @@ impl Header {
             ));
         }
         // The names of an export keep their spaces.
-        let names = self.with_records(text()?)?.next()?;
+        let names = self.with_records(text()?, options)?.next()?;
         Ok(Header { names: names.unwrap_or(self.names), ..self })
     }
 }
 
-fn from_line(mut text: Text<'_>, line: u64, separator: u8, spaces: Spaces) -> Result<Records<'_>, Error> {
+fn from_line<'a>(
+    mut text: Text<'a>,
+    line: u64,
+    separator: u8,
+    spaces: Spaces,
+    options: &'a Options,
+) -> Result<Records<'a>, Error> {
     while line > 1 && text.line()?.is_some_and(|(number, _)| number + 1 < line) {}
-    Ok(Records::new(text, separator, spaces))
+    Ok(Records::new(text, separator, spaces, options))
 }
 
 /// The separator in a first line such as `sep=;`.

@@ -8,9 +8,11 @@ use smr_text::words::counted;
 
 use super::checked::{Collector, Entry, Object};
 use super::exported::{DIFFERS, bytes};
+use super::key;
 use super::options::{Error, Kind, Options};
 use super::schema::Schema;
-use super::text::Text;
+use super::text::{Opener, Text};
+use super::value::Values;
 use crate::json;
 
 /// The fields that name the collection of a line in an export.
@@ -44,12 +46,14 @@ pub(super) fn begins(mut text: Text<'_>) -> Result<bool, Error> {
 }
 
 pub(super) fn read(
-    mut text: Text<'_>,
+    text: Opener<'_>,
     schema: &Schema,
     options: &Options,
     rows: &mut Collector<'_>,
 ) -> Result<Form, Error> {
-    let (exported, mut others) = (rows.table().filter(|_| options.key_column.is_none()), 0);
+    let is_plain = options.key_column.is_some() || begins_with_plain_row(text()?, schema)?;
+    let (exported, mut others, mut text) = (rows.table().filter(|_| !is_plain), 0, text()?);
+    let (values, key) = (Values::new(schema, options), rows.table().map(|_| options.key_column()));
     if exported.is_some() {
         options.refuse_columns()?;
     } else {
@@ -68,9 +72,9 @@ pub(super) fn read(
                 if source.get_or_insert_with(|| table.to_owned()).as_str() != table {
                     return Err(Error::new("it has rows of several tables", "export only one, with --table"));
                 }
-                rows.add(number, fields.arguments(schema, options))?;
+                rows.add(number, fields.arguments(&values))?;
             }
-            (Ok(fields), None) => rows.add(number, fields.plain(schema, options))?,
+            (Ok(fields), None) => rows.add(number, fields.plain(key, &values))?,
             (Ok(fields), Some(table)) => match fields.exported(table).transpose() {
                 Some(entry) => rows.add(number, entry.map_err(String::from))?,
                 None => others += 1,
@@ -80,6 +84,24 @@ pub(super) fn read(
     rows.notes
         .extend((others > 0).then(|| format!("left out: {} of other collections", counted(others, "line"))));
     Ok(if exported.is_some() { Form::Given } else { Form::Completed })
+}
+
+/// Whether the first object has the field `key`, and is no line of an export.
+fn begins_with_plain_row(mut text: Text<'_>, schema: &Schema) -> Result<bool, Error> {
+    while let Some((_, line)) = text.line()? {
+        let Ok(fields) = Fields::of(smr_text::unmarked(line).trim()) else { continue };
+        let is_declared = |name: &str| !schema.is_bare && schema.field(name).is_some();
+        let is_exported = match fields.get("value").or(fields.get("value_base64")).or(fields.get("differs")) {
+            _ if ["stream", "timer"].iter().any(|kind| fields.get(kind).is_some() && !is_declared(kind)) => {
+                true
+            }
+            Some(value) if fields.0.len() == 2 && is_declared("value") => value.starts_with('{'),
+            Some(_) => fields.has_only_parts(),
+            None => false,
+        };
+        return Ok(fields.get("key").is_some() && !is_exported);
+    }
+    Ok(false)
 }
 
 /// Whether a line that looks like an exported row may be the arguments of the verb as it is.
@@ -113,14 +135,14 @@ impl<'a> Fields<'a> {
         let named = COLLECTIONS.iter().find_map(|kind| self.get(kind));
         if named.is_none() && self.get("stream").or(self.get("timer")).is_some() {
             return Ok(None);
-        } else if !self.0.iter().all(|(name, _)| COLLECTIONS.contains(&&**name) || PARTS.contains(&&**name)) {
+        } else if !self.has_only_parts() {
             return Err(NO_EXPORT);
         } else if named.is_some_and(|name| json::text(name).as_deref() != Some(table)) {
             return Ok(None);
         }
         let decoded = |base64| bytes(&json::text(base64).ok_or(NO_EXPORT)?);
         let key = match (self.get("key"), self.get("key_base64")) {
-            (Some(key), None) => key_of(key)?,
+            (Some(key), None) => key::of_json(key)?,
             (None, Some(key)) => decoded(key)?,
             (None, None) if named.is_some() && self.get("table").is_none() => Vec::new(),
             _ => return Err(NO_EXPORT),
@@ -133,6 +155,10 @@ impl<'a> Fields<'a> {
         Ok(Some(Entry { key, value }))
     }
 
+    fn has_only_parts(&self) -> bool {
+        self.0.iter().all(|(name, _)| COLLECTIONS.contains(&&**name) || PARTS.contains(&&**name))
+    }
+
     fn is_exported_row(&self) -> bool {
         self.0.len() == 3
             && self.get("table").is_some()
@@ -140,7 +166,8 @@ impl<'a> Fields<'a> {
     }
 
     /// Of a verb, from an exported row.
-    fn arguments(&self, schema: &Schema, options: &Options) -> Result<Entry, String> {
+    fn arguments(&self, values: &Values<'_>) -> Result<Entry, String> {
+        let Values { schema, options, .. } = values;
         let (Some(mut key), Some(value)) = (self.get("key"), self.get("value")) else {
             return Err(self
                 .get("differs")
@@ -149,12 +176,12 @@ impl<'a> Fields<'a> {
         };
         let [for_key, for_value] = ["key", "value"].map(|name| schema.field(options.field_of(name)?));
         let digits = key.trim_matches('"');
-        if for_key.is_some_and(|it| matches!(it.kind, Some(Kind::Integer | Kind::Number)))
+        if for_key.is_some_and(|it| matches!(it.of.kind, Some(Kind::Integer | Kind::Number)))
             && digits.parse::<i128>().is_ok_and(|number| number.to_string() == digits)
         {
             key = digits;
         }
-        let is_whole = for_value.is_some_and(|it| matches!(it.kind, None | Some(Kind::Json)))
+        let is_whole = for_value.is_some_and(|it| matches!(it.of.kind, None | Some(Kind::Json)))
             && schema.fields.len() == 1 + usize::from(for_key.is_some());
         let mut fields = if is_whole || !value.starts_with('{') {
             Fields(vec![(Cow::Borrowed("value"), value)])
@@ -164,13 +191,14 @@ impl<'a> Fields<'a> {
         if fields.get("key") != Some(key) {
             fields.0.push((Cow::Borrowed("key"), key));
         }
-        fields.plain(schema, options)
+        fields.plain(None, values)
     }
 
-    fn plain(&self, schema: &Schema, options: &Options) -> Result<Entry, String> {
+    fn plain(&self, key_field: Option<&str>, values: &Values<'_>) -> Result<Entry, String> {
+        let Values { schema, options, .. } = values;
         let missing = |name: &str| format!("it has no field `{name}`");
-        let key = match &options.key_column {
-            Some(name) => Some(key_of(self.get(name).ok_or_else(|| missing(name))?)?),
+        let key = match key_field {
+            Some(name) => Some(key::of_json(self.get(name).ok_or_else(|| missing(name))?)?),
             None => None,
         };
         if key.as_ref().is_some_and(Vec::is_empty) {
@@ -179,35 +207,36 @@ impl<'a> Fields<'a> {
         let (key, mut fields) = (key.unwrap_or_default(), Vec::with_capacity(self.0.len()));
         for (given, value) in &self.0 {
             let Some(name) = options.field_of(given) else { continue };
-            match schema.field(name) {
-                Some(field) => fields.push((field.name.as_str(), *value)),
-                None if schema.is_open => fields.push((name, *value)),
-                None if options.key_column.as_deref() == Some(given) => {}
+            let (name, of) = match schema.field(name) {
+                _ if *value == "null" && options.is_default_if_null(given) => continue,
+                Some(field) => (field.name.as_str(), Some(&field.of)),
+                None if key_field == Some(given) && (!schema.is_open || options.key_column.is_none()) => {
+                    continue;
+                }
+                None if schema.is_open => (name, None),
                 None => return Err(format!("the program has no field `{name}`; {}", schema.advice(given))),
-            }
+            };
+            let mut fitted = Vec::with_capacity(value.len());
+            values.write(given, value, of, &mut fitted)?;
+            fields.push((name, fitted));
         }
         sort_unique(&mut fields)?;
         let mut object = Object::default();
-        fields.iter().for_each(|(name, value)| object.field(name).extend(value.as_bytes()));
+        fields.iter().for_each(|(name, value)| object.field(name).extend(value));
         match schema
             .fields
             .iter()
             .find(|it| it.is_required && fields.iter().all(|(name, _)| *name != it.name))
         {
             Some(field) => Err(missing(&field.name)),
-            None if schema.is_bare => Ok(Entry { key, value: fields[0].1.into() }),
+            None if schema.is_bare => Ok(Entry { key, value: fields.swap_remove(0).1 }),
             None => Ok(Entry { key, value: object.finish() }),
         }
     }
 }
 
-fn sort_unique(fields: &mut [(impl AsRef<str> + Ord, &str)]) -> Result<(), String> {
+fn sort_unique(fields: &mut [(impl AsRef<str> + Ord, impl Ord)]) -> Result<(), String> {
     fields.sort_unstable();
     let repeated = fields.windows(2).find(|pair| pair[0].0 == pair[1].0);
     repeated.map_or(Ok(()), |pair| Err(format!("it has the field `{}` twice", pair[0].0.as_ref())))
-}
-
-fn key_of(value: &str) -> Result<Vec<u8>, &'static str> {
-    let text = if value.parse::<i128>().is_ok() { Some(value.into()) } else { json::text(value) };
-    text.map(|text| text.as_bytes().to_vec()).ok_or("its key is neither text nor a whole number")
 }

@@ -5,6 +5,9 @@ use super::options::Decimal;
 /// They separate thousands in some countries, and a fraction in none.
 const GAPS: [char; 6] = [' ', '\u{a0}', '\u{2009}', '\u{202f}', '\'', '\u{2019}'];
 
+/// A float holds each whole number with so many digits.
+const FLOAT_DIGITS: usize = 15;
+
 /// The number as JSON, if `text` is one with this sign before its fraction.
 pub(super) fn read(text: &str, decimal: Decimal) -> Option<String> {
     let (point, group) = if decimal == Decimal::Point { ('.', ',') } else { (',', '.') };
@@ -28,31 +31,49 @@ pub(super) fn read(text: &str, decimal: Decimal) -> Option<String> {
     })
 }
 
-/// Checks a result of [`read`] for a column of integers.
-pub(super) fn check_integer(number: &str) -> Result<(), &'static str> {
+/// A result of [`read`] in plain digits, for a field of integers.
+pub(super) fn integer(number: &str) -> Result<String, &'static str> {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let (_, fraction) = mantissa.split_once('.').unwrap_or_default();
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let (sign, whole) = whole.split_at(usize::from(whole.starts_with('-')));
+    let significant = fraction.trim_end_matches('0');
     match exponent.parse::<usize>() {
-        Ok(shift @ 11..) if fraction.len() < shift => {
-            Err("was rounded by a spreadsheet; save it with all its digits")
+        _ if mantissa == number && fraction.is_empty() => Ok(number.to_owned()),
+        Ok(shift) if significant.len() > shift => Err("is no whole number"),
+        Ok(shift) if (shift >= 11 && fraction.len() < shift) || whole.len() + shift > FLOAT_DIGITS => {
+            Err("was rounded by a spreadsheet or as a float; save it with all its digits")
         }
-        Ok(shift) if fraction.trim_end_matches('0').len() <= shift => Ok(()),
-        _ => Err("is no whole number"),
+        Ok(shift) => match format!("{whole}{significant:0<shift$}").trim_start_matches('0') {
+            "" => Ok("0".to_owned()),
+            digits => Ok([sign, digits].concat()),
+        },
+        Err(_) => Err("is no whole number"),
     }
 }
 
-/// Whether it looks like `1.23457E+11`, as a spreadsheet saves a long sequence of digits.
+/// Whether it looks like `1.23457E+11`, as a spreadsheet or pandas saves a long sequence of digits.
 pub(super) fn is_rounded(text: &str) -> bool {
-    let [b'1'..=b'9', b'.' | b',', fraction @ .., b'E', b'+', b'1'..=b'9', b'0'..=b'9'] = text.as_bytes()
-    else {
+    let [b'1'..=b'9', fraction @ .., b'E' | b'e', b'+', b'1'..=b'9', b'0'..=b'9'] = text.as_bytes() else {
         return false;
     };
-    fraction.iter().all(u8::is_ascii_digit)
+    match fraction {
+        [b'.' | b',', digits @ ..] => digits.iter().all(u8::is_ascii_digit),
+        other => other.is_empty(),
+    }
+}
+
+/// Whether it looks like `17.0`, as pandas saves the ids of a column with a missing one.
+pub(super) fn is_whole_float(text: &str) -> bool {
+    text.split_once(['.', ',']).is_some_and(|(whole, fraction)| {
+        let whole = whole.strip_prefix('-').unwrap_or(whole);
+        !whole.is_empty() && is_digits(whole) && matches!(fraction, "0" | "00")
+    })
 }
 
 /// Whether these digits rather name something, like a postal code or a telephone number.
 pub(super) fn is_code(text: &str) -> bool {
-    matches!(text.as_bytes(), [b'+', ..] | [b'0', b'0'..=b'9', ..]) || (text.len() > 15 && is_digits(text))
+    matches!(text.as_bytes(), [b'+', ..] | [b'0', b'0'..=b'9', ..])
+        || (text.len() > FLOAT_DIGITS && is_digits(text))
 }
 
 pub(super) fn is_digits(text: &str) -> bool {

@@ -4,6 +4,7 @@ use std::io;
 use std::str::FromStr;
 
 use encoding_rs::Encoding;
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 /// What the rows must fit.
@@ -24,11 +25,17 @@ pub struct Destination {
 pub struct Options {
     pub key_column: Option<String>,
     pub encoding: Option<Charset>,
+    pub dialect: Option<Dialect>,
+    pub null: Option<String>,
     pub separator: Option<u8>,
     pub header_line: Option<u64>,
     pub last_line: Option<u64>,
     pub decimal: Option<Decimal>,
     pub dates: Option<DateOrder>,
+    pub time_zone: Option<Zone>,
+    pub unix_times: Option<TimeUnit>,
+    pub bytes: Option<BytesForm>,
+    pub default_if_null: Vec<String>,
     pub skip: Vec<String>,
     pub rename: Vec<(String, String)>,
     pub types: Vec<(String, Kind)>,
@@ -42,19 +49,38 @@ impl Options {
         (!is_skipped).then(|| renamed.map_or(column, |(_, to)| to))
     }
 
-    /// The columns that `--skip`, `--rename` and `--type` name.
+    pub(super) fn type_of(&self, column: &str) -> Option<Kind> {
+        self.types.iter().find(|(name, _)| is_same_name(name, column)).map(|(_, kind)| *kind)
+    }
+
+    pub(super) fn is_default_if_null(&self, column: &str) -> bool {
+        self.default_if_null.iter().any(|name| is_same_name(name, column))
+    }
+
+    pub(super) fn is_postgres(&self) -> bool {
+        matches!(self.dialect, Some(Dialect::PostgresCsv | Dialect::PostgresText))
+    }
+
+    /// The columns that flags name.
     pub(super) fn columns(&self) -> impl Iterator<Item = &String> {
         let renamed = self.rename.iter().map(|(column, _)| column);
-        self.skip.iter().chain(renamed).chain(self.types.iter().map(|(column, _)| column))
+        let typed = self.types.iter().map(|(column, _)| column);
+        self.skip.iter().chain(renamed).chain(typed).chain(&self.default_if_null)
     }
 
     /// The rows of an export stay as they are.
     pub(super) fn refuse_columns(&self) -> Result<(), Error> {
-        if self.columns().next().is_none() {
+        if self.columns().next().is_none() && self.time_zone.is_none() && self.unix_times.is_none() {
             return Ok(());
         }
-        let help = "leave out --skip, --rename and --type, or add --key-column for plain rows";
+        let help = "leave out the flags that change columns and times, or add --key-column for plain rows";
         Err(Error::new("it is read as an export, whose rows stay as they are", help))
+    }
+
+    pub(super) fn refuse_dialect(&self) -> Result<(), Error> {
+        let refusal =
+            || Error::new("it is JSON Lines, which has no dialects", "leave out --dialect and --null");
+        if self.dialect.is_some() || self.null.is_some() { Err(refusal()) } else { Ok(()) }
     }
 
     pub(super) fn key_column(&self) -> &str {
@@ -73,6 +99,41 @@ pub(super) fn is_same_name(one: &str, other: &str) -> bool {
 /// An encoding of text.
 #[derive(Clone, Copy, Debug)]
 pub struct Charset(pub(super) &'static Encoding);
+
+/// The program that has written a file with cells.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Dialect {
+    /// Quotes have no meaning, and spaces around a cell are layout.
+    Spreadsheet,
+    /// `COPY` with `FORMAT csv`: an empty cell is NULL, `""` is text, and each space counts.
+    PostgresCsv,
+    /// The default of `COPY`: tabs, `\N` and escapes with a backslash, but no quotes.
+    PostgresText,
+}
+
+/// The meaning of a time without an offset.
+#[derive(Clone, Debug)]
+pub enum Zone {
+    /// It is a reading of a clock, and no instant.
+    None,
+    Of(TimeZone),
+}
+
+/// Of a number that counts from 1970.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TimeUnit {
+    Seconds,
+    Milliseconds,
+}
+
+/// How a text stands for bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BytesForm {
+    Base64,
+    Hex,
+    /// They are its UTF-8.
+    Text,
+}
 
 /// The sign before the fraction of a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,19 +159,34 @@ pub enum Kind {
     Text,
     Integer,
     Number,
+    /// A number as text, which keeps its scale.
+    Decimal,
     Boolean,
     Date,
+    /// An instant.
     DateTime,
+    LocalDateTime,
+    /// `{"base64": "..."}`.
+    Bytes,
+    /// Bytes as Base64 text.
+    Base64,
+    /// Bytes as the text whose UTF-8 they are. The Python SDK of release 0.4 takes no others.
+    Utf8,
     Json,
 }
 
-const KINDS: [(&str, Kind); 7] = [
+const KINDS: [(&str, Kind); 12] = [
     ("text", Kind::Text),
     ("integer", Kind::Integer),
     ("number", Kind::Number),
+    ("decimal", Kind::Decimal),
     ("boolean", Kind::Boolean),
     ("date", Kind::Date),
     ("date-time", Kind::DateTime),
+    ("local-date-time", Kind::LocalDateTime),
+    ("bytes", Kind::Bytes),
+    ("base64", Kind::Base64),
+    ("utf-8", Kind::Utf8),
     ("json", Kind::Json),
 ];
 
@@ -124,9 +200,60 @@ impl FromStr for Kind {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Kind, &'static str> {
-        let found = KINDS.iter().find(|(name, _)| is_same_name(name, text));
-        found.map(|(_, kind)| *kind).ok_or("say text, integer, number, boolean, date, date-time or json")
+        named(&KINDS, text).ok_or(
+            "say text, integer, number, decimal, boolean, date, date-time, local-date-time, bytes or json",
+        )
     }
+}
+
+impl FromStr for Dialect {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Dialect, &'static str> {
+        let all = [
+            ("spreadsheet", Dialect::Spreadsheet),
+            ("postgres-csv", Dialect::PostgresCsv),
+            ("postgres-text", Dialect::PostgresText),
+        ];
+        named(&all, text).ok_or("say spreadsheet, postgres-csv or postgres-text")
+    }
+}
+
+impl FromStr for Zone {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Zone, &'static str> {
+        match text.trim() {
+            name if name.eq_ignore_ascii_case("none") => Ok(Zone::None),
+            // This one needs no database of zones.
+            name if name.eq_ignore_ascii_case("utc") => Ok(Zone::Of(TimeZone::UTC)),
+            name => TimeZone::get(name).map(Zone::Of).map_err(
+                |_| "this machine knows no such zone; say a name such as Europe/Berlin, UTC, or none",
+            ),
+        }
+    }
+}
+
+impl FromStr for TimeUnit {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<TimeUnit, &'static str> {
+        let all = [("seconds", TimeUnit::Seconds), ("milliseconds", TimeUnit::Milliseconds)];
+        named(&all, text).ok_or("say seconds or milliseconds")
+    }
+}
+
+impl FromStr for BytesForm {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<BytesForm, &'static str> {
+        let all = [("base64", BytesForm::Base64), ("hex", BytesForm::Hex), ("text", BytesForm::Text)];
+        named(&all, text).ok_or("say base64, hex or text")
+    }
+}
+
+fn named<T: Copy>(all: &[(&str, T)], text: &str) -> Option<T> {
+    all.iter().find(|(name, _)| is_same_name(name, text)).map(|(_, value)| *value)
 }
 
 impl FromStr for Charset {

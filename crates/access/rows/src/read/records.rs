@@ -4,7 +4,8 @@
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
-use super::options::Error;
+use super::copy_text;
+use super::options::{Dialect, Error, Options};
 use super::text::{LINE_BYTES_MAX, Text};
 
 /// As in spreadsheets.
@@ -14,6 +15,8 @@ pub(super) struct Records<'a> {
     pub(super) text: Text<'a>,
     parser: Reader,
     spaces: Spaces,
+    separator: u8,
+    options: &'a Options,
 }
 
 /// Those around a cell. Spaces within quotes always stay.
@@ -27,6 +30,20 @@ pub(super) enum Spaces {
 pub(super) struct Record {
     pub(super) line: u64,
     pub(super) cells: Vec<String>,
+    /// One for each cell.
+    pub(super) written: Vec<Written>,
+}
+
+/// The form of a cell in the file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Written {
+    Plain,
+    /// With the spaces that were dropped.
+    Padded(String),
+    Quoted,
+    /// In the text format of `COPY`, as is the next.
+    Escaped,
+    Null,
 }
 
 impl Record {
@@ -36,15 +53,25 @@ impl Record {
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn new(text: Text<'a>, separator: u8, spaces: Spaces) -> Records<'a> {
-        Records { text, parser: ReaderBuilder::new().delimiter(separator).build(), spaces }
+    pub(super) fn new(text: Text<'a>, separator: u8, spaces: Spaces, options: &'a Options) -> Records<'a> {
+        Records {
+            text,
+            parser: ReaderBuilder::new().delimiter(separator).build(),
+            spaces,
+            separator,
+            options,
+        }
     }
 
-    /// Leaves out the records without a value.
+    /// Leaves out the records without a value, unless a database has written them.
     pub(super) fn next(&mut self) -> Result<Option<Record>, Error> {
+        if self.options.dialect == Some(Dialect::PostgresText) {
+            let null = self.options.null.as_deref().unwrap_or(copy_text::NULL);
+            return copy_text::record(&mut self.text, self.separator, null);
+        }
         loop {
             match self.any()? {
-                Some(record) if record.filled().next().is_none() => {}
+                Some(record) if !self.options.is_postgres() && record.filled().next().is_none() => {}
                 found => return Ok(found),
             }
         }
@@ -55,7 +82,14 @@ impl<'a> Records<'a> {
         while bytes <= LINE_BYTES_MAX
             && let Some((number, line)) = self.text.line()?
         {
-            if bytes == 0 && line.trim().is_empty() {
+            if bytes == 0 && self.options.is_postgres() && line.starts_with(['\r', '\n']) {
+                // The NULL of a table with one column.
+                return Ok(Some(Record {
+                    line: number,
+                    cells: vec![String::new()],
+                    written: vec![Written::Plain],
+                }));
+            } else if bytes == 0 && !self.options.is_postgres() && line.trim().is_empty() {
                 continue;
             } else if bytes == 0 {
                 record.line = number;
@@ -64,9 +98,10 @@ impl<'a> Records<'a> {
             let mut rest = line.as_bytes();
             while !rest.is_empty() {
                 let Some(ends_record) = cell.read(&mut self.parser, &mut rest, self.spaces) else { continue };
-                record
-                    .cells
-                    .push(std::mem::take(&mut cell).finish(self.spaces).ok_or_else(|| stray(&record))?);
+                let finished = std::mem::take(&mut cell).finish(self.spaces);
+                let (value, written) = finished.ok_or_else(|| stray(&record, self.separator))?;
+                record.cells.push(value);
+                record.written.push(written);
                 if ends_record {
                     return Ok(Some(record));
                 } else if record.cells.len() == CELLS_MAX {
@@ -75,7 +110,7 @@ impl<'a> Records<'a> {
                 }
             }
         }
-        if bytes == 0 { Ok(None) } else { Err(stray(&record)) }
+        if bytes == 0 { Ok(None) } else { Err(stray(&record, self.separator)) }
     }
 }
 
@@ -84,13 +119,16 @@ struct Cell {
     /// As in the file, with the separator or line end.
     raw: Vec<u8>,
     value: Vec<u8>,
+    /// The number of spaces before `raw`.
+    indent: usize,
 }
 
 impl Cell {
     /// Consumes some of `rest`. At the end of the cell, returns whether the record ends too.
     fn read(&mut self, parser: &mut Reader, rest: &mut &[u8], spaces: Spaces) -> Option<bool> {
         if self.raw.is_empty() && spaces == Spaces::Dropped {
-            *rest = &rest[rest.iter().take_while(|byte| **byte == b' ').count()..];
+            self.indent = rest.iter().take_while(|byte| **byte == b' ').count();
+            *rest = &rest[self.indent..];
         }
         let mut part = [0; 128];
         let (result, read, written) = parser.read_field(rest, &mut part);
@@ -101,22 +139,26 @@ impl Cell {
     }
 
     /// `None` if text follows its closing quote.
-    fn finish(mut self, spaces: Spaces) -> Option<String> {
+    fn finish(mut self, spaces: Spaces) -> Option<(String, Written)> {
         let (_, raw) = self.raw.split_last()?;
         let Some(rest) = raw.strip_prefix(b"\"") else {
             let value = String::from_utf8(self.value).ok()?;
-            let is_whole = spaces == Spaces::Kept || value.trim().len() == value.len();
-            return Some(if is_whole { value } else { value.trim().to_owned() });
+            if spaces == Spaces::Kept || value.trim().len() == self.indent + value.len() {
+                return Some((value, Written::Plain));
+            }
+            return Some((value.trim().to_owned(), Written::Padded(" ".repeat(self.indent) + &value)));
         };
         let inner = rest.trim_ascii_end().strip_suffix(b"\"")?;
         let mut quotes = inner.split(|byte| *byte != b'"');
         quotes.all(|run| run.len() % 2 == 0).then_some(())?;
         self.value.truncate(self.value.len() - (rest.len() - inner.len() - 1));
-        String::from_utf8(self.value).ok()
+        Some((String::from_utf8(self.value).ok()?, Written::Quoted))
     }
 }
 
-fn stray(Record { line, cells }: &Record) -> Error {
+fn stray(Record { line, cells, .. }: &Record, separator: u8) -> Error {
     let why = format!("line {line}: cell {} begins with a quote, and does not end with it", cells.len() + 1);
-    Error::new(why, "put the whole cell in quotes, and double each quote within it")
+    let or =
+        if separator == b'\t' { "; or add --dialect postgres-text, in which quotes are text" } else { "" };
+    Error::new(why, format!("put the whole cell in quotes, and double each quote within it{or}"))
 }

@@ -1,5 +1,7 @@
 //! The fields of a row, as far as a JSON Schema states them.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 use smr_text::shell;
 use smr_text::words::nearest;
@@ -15,38 +17,55 @@ pub(super) struct Schema {
     pub(super) is_open: bool,
     /// Whether a value is no object. It is then the only field.
     pub(super) is_bare: bool,
+    /// They refer to each other by their places, since they may form a circle.
+    types: Vec<Type>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Field {
     pub(super) name: String,
+    pub(super) is_required: bool,
+    pub(super) of: Type,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Type {
     /// `None` if it may have several.
     pub(super) kind: Option<Kind>,
-    pub(super) is_required: bool,
     pub(super) takes_null: bool,
+    properties: BTreeMap<String, usize>,
+    /// Of the items of a list, or the values of a map.
+    others: Option<usize>,
 }
 
 impl Schema {
     pub(super) fn of(root: &Value) -> Schema {
-        let whole = Field { is_required: true, ..Field::of("value", root, root) };
-        let [only] = choices(root, root)[..] else { return Schema::open() };
-        let Some(properties) = only["properties"].as_object() else {
-            return match whole.kind.is_some() && only["type"] != "object" {
-                true => Schema { fields: vec![whole], is_open: false, is_bare: true },
-                false => Schema::open(),
+        let open = Schema { fields: Vec::new(), is_open: true, is_bare: false, types: Vec::new() };
+        let [only] = choices(root, root)[..] else { return open };
+        let mut types = Types { root, all: Vec::new(), places: BTreeMap::new() };
+        let Some(properties) = only["properties"].as_object().filter(|_| only["format"] != "binary") else {
+            let whole = Field { name: "value".to_owned(), is_required: true, of: types.of(root) };
+            return match whole.of.kind {
+                Some(kind) if kind == Kind::Bytes || only["type"] != "object" => {
+                    Schema { fields: vec![whole], is_open: false, is_bare: true, types: types.all }
+                }
+                _ => open,
             };
         };
         let required = only["required"].as_array().map_or(&[][..], Vec::as_slice);
-        let field = |(name, schema): (&String, _)| Field {
+        let fields = Vec::from_iter(properties.iter().map(|(name, schema)| Field {
+            name: name.clone(),
             is_required: required.iter().any(|it| it == name),
-            ..Field::of(name, root, schema)
-        };
+            of: types.of(schema),
+        }));
         let is_open = matches!(only["additionalProperties"], Value::Bool(true) | Value::Object(_));
-        Schema { fields: properties.iter().map(field).collect(), is_open, is_bare: false }
+        Schema { fields, is_open, is_bare: false, types: types.all }
     }
 
-    fn open() -> Schema {
-        Schema { fields: Vec::new(), is_open: true, is_bare: false }
+    /// The type of a property of `whole`, or without a name that of its items.
+    pub(super) fn part(&self, whole: &Type, name: Option<&str>) -> Option<&Type> {
+        let place = name.and_then(|name| whole.properties.get(name).copied()).or(whole.others)?;
+        Some(&self.types[place])
     }
 
     pub(super) fn field(&self, name: &str) -> Option<&Field> {
@@ -67,23 +86,55 @@ impl Schema {
     }
 }
 
-impl Field {
-    fn of(name: &str, root: &Value, schema: &Value) -> Field {
-        let (mut kinds, mut takes_null) = (Vec::new(), false);
-        for choice in choices(root, schema) {
+/// Reads each nested part of a schema once.
+struct Types<'a> {
+    root: &'a Value,
+    all: Vec<Type>,
+    places: BTreeMap<*const Value, usize>,
+}
+
+impl<'a> Types<'a> {
+    fn of(&mut self, schema: &'a Value) -> Type {
+        let (mut kinds, mut found, mut nested) = (Vec::new(), Type::default(), Vec::new());
+        for choice in choices(self.root, schema) {
             for name in types(choice) {
-                takes_null |= name == "null";
+                found.takes_null |= name == "null";
                 kinds.extend((name != "null").then(|| kind_of(name, choice["format"].as_str())));
+                nested.extend(matches!(name, "object" | "array").then_some(choice));
             }
         }
-        kinds.dedup();
-        let kind = match kinds[..] {
-            [only] => only,
-            [Some(Kind::Integer | Kind::Number), Some(Kind::Integer | Kind::Number)] => Some(Kind::Number),
-            _ => None,
-        };
-        Field { name: name.to_owned(), kind, is_required: false, takes_null }
+        found.kind = common(&kinds);
+        if let [only] = nested[..] {
+            for (name, part) in only["properties"].as_object().into_iter().flatten() {
+                found.properties.insert(name.clone(), self.place(part));
+            }
+            let others =
+                [&only["items"], &only["additionalProperties"]].into_iter().find(|it| it.is_object());
+            found.others = others.map(|part| self.place(part));
+        }
+        found
     }
+
+    fn place(&mut self, part: &'a Value) -> usize {
+        let next = self.all.len();
+        let place = *self.places.entry(std::ptr::from_ref(part)).or_insert(next);
+        if place == next {
+            self.all.push(Type::default());
+            self.all[place] = self.of(part);
+        }
+        place
+    }
+}
+
+/// The kind that fits each of several alternatives.
+fn common(kinds: &[Option<Kind>]) -> Option<Kind> {
+    let covers = |wide: Kind, kind: &Option<Kind>| match (wide, *kind) {
+        (Kind::Number | Kind::Decimal, Some(Kind::Integer | Kind::Number)) => true,
+        (Kind::Base64, Some(Kind::Bytes)) => true,
+        (Kind::Bytes, Some(Kind::Utf8 | Kind::Text | Kind::Json)) => true,
+        _ => *kind == Some(wide),
+    };
+    kinds.iter().flatten().copied().find(|wide| kinds.iter().all(|kind| covers(*wide, kind)))
 }
 
 /// The plain schemas behind references and alternatives.
@@ -121,7 +172,12 @@ fn types(schema: &Value) -> Vec<&str> {
 fn kind_of(name: &str, format: Option<&str>) -> Option<Kind> {
     Some(match (name, format) {
         ("string", Some("date")) => Kind::Date,
-        ("string", Some("date-time" | "date-time-local" | "partial-date-time")) => Kind::DateTime,
+        ("string", Some("date-time")) => Kind::DateTime,
+        ("string", Some("local-date-time" | "date-time-local" | "partial-date-time")) => Kind::LocalDateTime,
+        ("string", Some("byte" | "base64")) => Kind::Base64,
+        ("string", Some("binary")) => Kind::Utf8,
+        (_, Some("binary")) => Kind::Bytes,
+        (_, Some("decimal")) => Kind::Decimal,
         ("string", _) => Kind::Text,
         ("integer", _) => Kind::Integer,
         ("number", _) => Kind::Number,

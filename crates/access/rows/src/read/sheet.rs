@@ -3,13 +3,17 @@
 use smr_text::words::{enumeration, quoted};
 
 use super::checked::{Collector, Entry, Object};
-use super::column::Column;
+use super::column::{Column, whole_float_advice};
+use super::dialect::{Cell, Signs};
+use super::exported;
 use super::header::Header;
-use super::number::is_rounded;
-use super::options::{Error, Kind, Options, is_same_name};
+use super::number::{is_rounded, is_whole_float};
+use super::options::{Dialect, Error, Kind, Options, is_same_name};
 use super::records::Record;
+use super::scalar::Scalars;
 use super::schema::{Field, Schema};
 use super::text::Opener;
+use super::value::Values;
 
 const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "gesamt"];
 
@@ -22,19 +26,17 @@ pub(super) fn read(
 ) -> Result<(), Error> {
     rows.expect_json()?;
     let key = rows.table().map(|_| position(header, options.key_column(), "--key-column")).transpose()?;
-    let mut sheet = Sheet { header, key, columns: columns(header, key, schema, options)?, schema };
-    let (mut records, mut last) = (header.records(text()?)?, Record::default());
-    while let Some(record) = records.next()? {
-        if sheet.check(&record).is_ok() {
-            sheet.columns.iter_mut().for_each(|column| column.observe(&record.cells[column.index]));
-        }
-        last = record;
-    }
-    if options.last_line.is_none() {
-        refuse_totals(&last)?;
+    let (columns, values) = (columns(header, key, schema, options)?, Values::new(schema, options));
+    let dialect = options.dialect.unwrap_or(Dialect::Spreadsheet);
+    let mut sheet = Sheet { header, key, columns, values, dialect };
+    let found = sheet.observe(text)?;
+    if found != dialect {
+        // Other cells have a value in this dialect, and may show other types.
+        (sheet.dialect, sheet.columns) = (found, self::columns(header, key, schema, options)?);
+        sheet.observe(text)?;
     }
     rows.notes.extend(sheet.notes());
-    let mut records = header.records(text()?)?;
+    let mut records = header.records(text()?, options)?;
     while let Some(record) = records.next()? {
         rows.add(record.line, sheet.entry(&record))?;
     }
@@ -43,12 +45,35 @@ pub(super) fn read(
 
 struct Sheet<'a> {
     header: &'a Header,
-    schema: &'a Schema,
     key: Option<usize>,
-    columns: Vec<Column>,
+    columns: Vec<Column<'a>>,
+    values: Values<'a>,
+    dialect: Dialect,
 }
 
 impl Sheet<'_> {
+    /// Shows each column its cells, and returns the dialect of the file.
+    fn observe(&mut self, text: Opener<'_>) -> Result<Dialect, Error> {
+        let options = self.values.options;
+        let (mut records, mut last) = (self.header.records(text()?, options)?, Record::default());
+        let mut signs = Signs::new(self.header, options);
+        while let Some(record) = records.next()? {
+            if self.check(&record).is_ok() {
+                signs.observe(&record);
+                for column in &mut self.columns {
+                    column.observe(self.dialect.cell(&record, column.index, options));
+                }
+            }
+            last = record;
+        }
+        if options.is_postgres() && records.text.lacks_end {
+            return Err(exported::cut_off());
+        } else if options.last_line.is_none() && !options.is_postgres() {
+            refuse_totals(&last)?;
+        }
+        signs.dialect(&self.columns, self.key)
+    }
+
     fn check(&self, record: &Record) -> Result<(), String> {
         let cells = record.filled().map(smr_text::unmarked);
         if cells.eq(self.header.names.filled()) {
@@ -59,29 +84,42 @@ impl Sheet<'_> {
 
     fn entry(&self, record: &Record) -> Result<Entry, String> {
         self.check(record)?;
-        let key = match self.key {
-            Some(index) if record.cells[index].is_empty() => {
-                return Err(format!("its key in `{}` is empty", self.header.names.cells[index]));
-            }
-            Some(index) if is_rounded(&record.cells[index]) => {
-                return Err("its key was rounded by a spreadsheet; save it with all its digits".to_owned());
-            }
-            key => key.map(|index| record.cells[index].clone().into_bytes()).unwrap_or_default(),
-        };
+        let key = self.key.map(|index| self.key_of(record, index)).transpose()?.unwrap_or_default();
         let (mut object, mut value) = (Object::default(), Vec::new());
         for column in &self.columns {
             value.clear();
-            if column.write(&record.cells[column.index], &mut value)? {
+            let cell = self.dialect.cell(record, column.index, self.values.options);
+            if column.write(cell, &self.values, &mut value)? {
                 object.field(&column.field.name).extend(&value);
             }
         }
-        Ok(Entry { key, value: if self.schema.is_bare { value } else { object.finish() } })
+        Ok(Entry {
+            key: key.into_bytes(),
+            value: if self.values.schema.is_bare { value } else { object.finish() },
+        })
+    }
+
+    fn key_of(&self, record: &Record, index: usize) -> Result<String, String> {
+        let (title, options) = (&self.header.names.cells[index], self.values.options);
+        let key = match self.dialect.cell(record, index, options) {
+            Cell::Text(key) if !key.is_empty() => key,
+            _ => return Err(format!("its key in `{title}` is empty")),
+        };
+        let refuse = |why: &str| format!("its key {} {why}", quoted(key));
+        match options.type_of(title) {
+            Some(Kind::Integer) => Scalars::new(options, options.decimal).integer(key).map_err(refuse),
+            None if is_whole_float(key) => Err(refuse(&whole_float_advice(title))),
+            None if is_rounded(key) => {
+                Err("its key was rounded by a spreadsheet; save it with all its digits".to_owned())
+            }
+            _ => Ok(key.to_owned()),
+        }
     }
 
     fn notes(&self) -> impl Iterator<Item = String> {
         let line = self.header.names.line;
         let title = (line > 1).then(|| format!("the lines above the header in line {line} are left out"));
-        let found = self.columns.iter().filter(|column| column.field.kind.is_none());
+        let found = self.columns.iter().filter(|column| column.field.of.kind.is_none());
         let found = Vec::from_iter(found.map(|it| format!("`{}` as {}", it.field.name, it.kind().name())));
         title.into_iter().chain((!found.is_empty()).then(|| {
             format!(
@@ -104,14 +142,14 @@ fn position(header: &Header, name: &str, flag: &str) -> Result<usize, Error> {
     })
 }
 
-fn columns(
-    header: &Header,
+fn columns<'a>(
+    header: &'a Header,
     key: Option<usize>,
     schema: &Schema,
-    options: &Options,
-) -> Result<Vec<Column>, Error> {
-    options.columns().try_for_each(|name| position(header, name, "--skip, --rename and --type").map(drop))?;
-    let mut columns: Vec<Column> = Vec::new();
+    options: &'a Options,
+) -> Result<Vec<Column<'a>>, Error> {
+    options.columns().try_for_each(|name| position(header, name, "the flag").map(drop))?;
+    let mut columns: Vec<Column<'_>> = Vec::new();
     for (index, title) in header.names.cells.iter().map(|title| title.trim()).enumerate() {
         let Some(name) = options.field_of(title).filter(|_| !title.is_empty()) else { continue };
         let is_key = key == Some(index);
@@ -129,9 +167,8 @@ fn columns(
             let why = format!("two columns are for the field `{}`", field.name);
             return Err(Error::new(why, "give one of them another name"));
         }
-        let stated = options.types.iter().find(|(column, _)| is_same_name(column, title));
-        field.kind = stated.map(|(_, kind)| *kind).or(field.kind).or(is_key.then_some(Kind::Text));
-        columns.push(Column::new(index, field, options));
+        field.of.kind = options.type_of(title).or(field.of.kind).or(is_key.then_some(Kind::Text));
+        columns.push(Column::new(index, title, field, options));
     }
     match schema
         .fields

@@ -1,3 +1,5 @@
+mod databases;
+
 use std::io::Write;
 
 use proptest::prelude::*;
@@ -65,7 +67,7 @@ fn a_sheet_reads_alike_however_it_was_saved() {
     assert_eq!(
         clean,
         r#"007 {"name":"Änne, M","born":"1980-03-04","weight":1234.5,"insured":true}
-b {"name":"Bo","born":"1975-12-25","insured":false}"#
+b {"name":"Bo","born":"1975-12-25","weight":null,"insured":false}"#
     );
     let german =
         "ID ; Name;BORN;Weight;Insured;\n007;Änne, M;04.03.1980;1.234,5;WAHR;\n;;;;;\nb; Bo ;25.12.1975;;no;";
@@ -99,7 +101,12 @@ b {"name":"Bo","born":"1975-12-25","insured":false}"#
 
 #[test]
 fn only_a_flag_or_its_own_column_decides_an_ambiguous_cell() {
-    let stated = Options { decimal: Some(Decimal::Comma), dates: "MM/DD/YYYY".parse().ok(), ..by_id() };
+    let stated = Options {
+        decimal: Some(Decimal::Comma),
+        dates: "MM/DD/YYYY".parse().ok(),
+        time_zone: "UTC".parse().ok(),
+        ..by_id()
+    };
     for (options, name, cells, expected) in [
         (&by_id(), "weight", "1.234|0.125|1,234,567|-.5|1.234e3", "1.234|0.125|1234567|-0.5|1.234e3"),
         (&by_id(), "weight", "1.234|1\u{a0}234,5", "1234|1234.5"),
@@ -116,7 +123,7 @@ fn only_a_flag_or_its_own_column_decides_an_ambiguous_cell() {
         (&by_id(), "born", "31.12.24", "2: `born`: 31.12.24 has no century"),
         (&by_id(), "born", "45322", "2: `born`: 45322 is no date, but may be the serial"),
         (&by_id(), "born", "1900-02-29", "2: `born`: 1900-02-29 is no date"),
-        (&stated, "seen", "1/2/2024 12:05 AM", "2024-01-02T00:05:00"),
+        (&stated, "seen", "1/2/2024 12:05 AM", "2024-01-02T00:05:00Z"),
         (&by_id(), "seen", "2024-01-02 13:04:05.5+02", "2024-01-02T13:04:05.5+02:00"),
     ] {
         let found = column(options, name, cells);

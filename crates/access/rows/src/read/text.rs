@@ -124,6 +124,11 @@ fn refuse_other_formats(first: &[u8]) -> Result<(), Error> {
         [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] => {
             Err(Error::new("it is compressed", "unpack it into a pipe, and give - as the file"))
         }
+        b"PGCOPY\n\xff" => Err(Error::new("it is a binary COPY", "export it with FORMAT csv and HEADER")),
+        [b'P', b'G', b'D', b'M', b'P', ..] => Err(Error::new(
+            "it is an archive of pg_dump",
+            "export the table by COPY, with FORMAT csv and HEADER",
+        )),
         b"SQLite f" => Err(Error::new("it is a database", "`sqlite3 -csv -header FILE QUERY` prints CSV")),
         _ => Ok(()),
     }

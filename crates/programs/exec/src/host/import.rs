@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use smr_crypto::Digest;
 use smr_scheduler::{Access, KeyRequest, Span};
 use smr_state::call::{VERB_BYTES_MAX, verb_of};
 use smr_state::hosting::Imports;
@@ -43,8 +44,8 @@ pub(super) async fn serve<A: Application>(
     Ok(match request {
         _ if request.needs_grant() != (context.caller() == GRANTED) => reply(Err(Refusal::NotGranted)),
         _ if !is_well_formed(&request, head) => reply(Err(Refusal::Malformed)),
-        Request::Step(id, Step::Run { position, line }) => {
-            reply(task.run(activity, id, Position { position, line }, head).await.map(Answer::Progress))
+        Request::Step(id, Step::Run { position, line, mark }) => {
+            reply(task.run(activity, id, Position { position, line, mark }, head).await.map(Answer::Progress))
         }
         _ => watched(activity, async { reply(task.answer(request).await) }).await,
     })
@@ -63,12 +64,13 @@ fn is_allowed(allowed: Allowed, request: &Request) -> bool {
 fn is_well_formed(request: &Request, head: &[u8]) -> bool {
     match request {
         Request::Step(Id { target: Target::Verb(verb), .. }, step) => match step {
-            Step::Add { .. } | Step::Commit { .. } => false,
+            Step::Add { .. } | Step::Commit { .. } | Step::Advance { .. } => false,
             Step::Run { .. } => verb_of(head) == **verb,
             _ => (1..=VERB_BYTES_MAX).contains(&verb.len()),
         },
         Request::Step(_, Step::Run { .. } | Step::Skip { .. }) => false,
         Request::Check(rows) | Request::Step(_, Step::Add { rows, .. }) => rows.len() <= ROWS_MAX,
+        Request::Recall(marks) | Request::Unmark(marks) => marks.len() <= ROWS_MAX,
         _ => true,
     }
 }
@@ -85,6 +87,7 @@ struct Task<'a, A> {
 struct Position {
     position: u64,
     line: u64,
+    mark: Option<Digest>,
 }
 
 impl<A: Application> Task<'_, A> {
@@ -96,6 +99,13 @@ impl<A: Application> Task<'_, A> {
                 self.imports.spans_of(&table)?;
                 Answer::Shape(self.program.shape(&table))
             }
+            Request::Counters(_) => {
+                let imports = self.lock(self.imports.spans_of_counters()).await;
+                let _commits = self.atomic.commits.lock().await;
+                Answer::Counters(imports.counters())
+            }
+            Request::Recall(marks) => Answer::Marked(self.lock([]).await.recall(&marks)),
+            Request::Unmark(marks) => Answer::Marked(self.lock([]).await.unmark(&marks)),
             Request::Check(rows) => Answer::Problems(self.check(rows).await),
             Request::Step(id, step) => self.step(&id, step).await?,
         })
@@ -104,17 +114,22 @@ impl<A: Application> Task<'_, A> {
     async fn step(&self, id: &Id, step: Step) -> Result<Answer, Refusal> {
         let table = || id.target.table().map_or(Ok(Vec::new()), |table| self.imports.spans_of(table));
         let progress = match step {
-            Step::Begin { rows, replaces } => self.lock(table()?).await.begin(id, rows, replaces),
+            Step::Begin { rows, existing } => self.lock(table()?).await.begin(id, rows, existing),
             Step::Add { position, rows, form } => {
                 table()?;
                 // Before the lock, so that the program decodes a batch while the host stores the previous.
                 let rows = self.program.encode_rows(self.context, id.target.name(), rows, form).await;
                 self.lock([]).await.add(id, position, rows)
             }
-            Step::Commit { replaces } => {
+            Step::Advance { counter, existing } => {
+                let imports = self.lock([table()?, self.imports.spans_of_counters()].concat()).await;
+                let _commits = self.atomic.commits.lock().await;
+                imports.raise(id, &counter, existing)
+            }
+            Step::Commit { existing } => {
                 let imports = self.lock(table()?).await;
                 let _commits = self.atomic.commits.lock().await;
-                imports.commit(id, replaces)
+                imports.commit(id, existing)
             }
             Step::Skip { position, problem } => {
                 self.lock([]).await.pass(id, position, &[Problem::new(problem.line, problem.reason)])
@@ -150,7 +165,7 @@ impl<A: Application> Task<'_, A> {
         at: Position,
         command: &[u8],
     ) -> Result<Progress, Refusal> {
-        let Position { position, line } = at;
+        let Position { position, line, mark } = at;
         let (application, command) = (Arc::clone(self.application), command.to_vec());
         let row = Numbered { application, id, position, command, declined: OnceLock::new() };
         let reply = self.atomic.execute(&row, self.context, activity).await;
@@ -165,7 +180,10 @@ impl<A: Application> Task<'_, A> {
             (_, Some(problem)) if matches!(activity.obstacle(), Some(TimerState::Waiting { .. })) => {
                 Err(Refusal::NoRoom(problem))
             }
-            (_, problem) => self.imports.pass(&row.id, position, problem.as_slice()),
+            (_, problem) => {
+                mark.iter().filter(|_| problem.is_none()).for_each(|mark| self.imports.mark(mark));
+                self.imports.pass(&row.id, position, problem.as_slice())
+            }
         }
     }
 

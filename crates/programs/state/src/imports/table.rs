@@ -8,7 +8,7 @@ use smr_scheduler::Span;
 use smr_wire::encode_onto;
 
 use super::{Imports, part_of};
-use crate::import::{Id, Problem, Progress, Refusal, Row, key_digest};
+use crate::import::{Existing, Id, Problem, Progress, Refusal, Row, key_digest};
 use crate::index_definition::is_index;
 use crate::key_range::Interval;
 use crate::stored::has_entries;
@@ -33,9 +33,7 @@ impl Imports<'_> {
         } else if count > open.rows - position {
             return Err(Refusal::Malformed);
         }
-        let indexes =
-            self.state.indexes_of(&table.name).map(|index| (&**index, self.hidden(id, &index.entries)));
-        let mut hidden = Hidden { table, rows: self.hidden(id, table), indexes: indexes.collect() };
+        let mut hidden = self.copy(table, |container| self.hidden(id, container));
         let mut added = Vec::new();
         let mut add = |row: Row| hidden.add(&row).map(|()| encode_onto(&mut added, &row));
         let problems = Vec::from_iter(rows.into_iter().filter_map(|row| row.and_then(&mut add).err()));
@@ -49,25 +47,39 @@ impl Imports<'_> {
     }
 
     /// The caller also holds the lock of commits.
-    pub fn commit(&self, id: &Id, replaces: bool) -> Result<Progress, Refusal> {
+    pub fn commit(&self, id: &Id, existing: Existing) -> Result<Progress, Refusal> {
         let (open, table) = self.current(id)?;
         if open.is_complete {
             return Ok(open);
-        } else if open.position < open.rows || open.problems > 0 {
-            return Err(Refusal::Malformed);
-        } else if !replaces && has_entries(&table.unordered()) {
-            return Err(Refusal::NotEmpty);
         }
-        for container in self.with_indexes(table) {
-            for (place, hidden) in self.hidden(id, container).into_iter().enumerate() {
+        let Hidden { rows, indexes, .. } = self.outcome(&open, table, existing)?;
+        let indexes = indexes.into_iter().map(|(index, trees)| (&*index.entries, trees));
+        for (container, trees) in indexes.chain([(table, rows)]) {
+            for (place, new) in trees.into_iter().enumerate() {
                 container.at(place).tree.unordered(|tree| {
-                    tree.assign(hidden);
+                    tree.assign(new);
                     tree.journal.note(&open.contents);
                 });
             }
         }
         self.remove_parts(&id.target);
         Ok(self.store(Progress { is_complete: true, ..open }))
+    }
+
+    /// The table as a commit would leave it now.
+    pub(super) fn outcome<'a>(
+        &'a self,
+        open: &Progress,
+        table: &'a Stripes,
+        existing: Existing,
+    ) -> Result<Hidden<'a>, Refusal> {
+        let imported = self.copy(table, |container| self.hidden(&open.id, container));
+        match existing {
+            _ if open.position < open.rows || open.problems > 0 => Err(Refusal::Malformed),
+            Existing::Refuse if has_entries(&table.unordered()) => Err(Refusal::NotEmpty),
+            Existing::Refuse | Existing::Replace => Ok(imported),
+            Existing::Keep => imported.appended_to(self.copy(table, detached)),
+        }
     }
 
     pub(super) fn table(&self, name: &str) -> Result<&Stripes, Refusal> {
@@ -82,7 +94,10 @@ impl Imports<'_> {
     pub(super) fn program(&self, table: &Stripes) -> Digest {
         let containers = Vec::from_iter(self.with_indexes(table).map(|it| (&*it.name, it.empty().len())));
         let migrations = self.state.carried().record.clone();
-        Digest::of_value("SMRCLOUD-IMPORT-PROGRAM-V1", &(self.release, migrations, containers))
+        // The hidden indexes of format 11 lack the rows with a null, so such an import begins again.
+        let tag =
+            if containers.len() > 1 { "SMRCLOUD-IMPORT-PROGRAM-V2" } else { "SMRCLOUD-IMPORT-PROGRAM-V1" };
+        Digest::of_value(tag, &(self.release, migrations, containers))
     }
 
     /// Fails if a release has come since the import began.
@@ -99,15 +114,21 @@ impl Imports<'_> {
         self.state.indexes_of(&table.name).map(|index| Arc::as_ref(&index.entries)).chain([table])
     }
 
+    fn copy<'a>(&'a self, table: &'a Stripes, trees: impl Fn(&Stripes) -> Vec<Tree>) -> Hidden<'a> {
+        let indexes = self.state.indexes_of(&table.name).map(|index| (&**index, trees(&index.entries)));
+        Hidden { table, rows: trees(table), indexes: indexes.collect() }
+    }
+
     fn hidden(&self, id: &Id, container: &Stripes) -> Vec<Tree> {
         self.trees(&hidden_name(id, container)).unwrap_or_else(|| container.empty())
     }
 }
 
-struct Hidden<'a> {
-    table: &'a Stripes,
-    rows: Vec<Tree>,
-    indexes: Vec<(&'a Indexed, Vec<Tree>)>,
+/// A table with its indexes that no command sees.
+pub(super) struct Hidden<'a> {
+    pub(super) table: &'a Stripes,
+    pub(super) rows: Vec<Tree>,
+    pub(super) indexes: Vec<(&'a Indexed, Vec<Tree>)>,
 }
 
 impl Hidden<'_> {
@@ -138,10 +159,20 @@ impl Hidden<'_> {
 }
 
 /// The row that has the same fields in an index.
-fn rival(index: &Indexed, entries: &Tree, key: &[u8], value: &[u8]) -> Option<Digest> {
+pub(super) fn rival(index: &Indexed, entries: &Tree, key: &[u8], value: &[u8]) -> Option<Digest> {
     let entry = index.entry(key, Some(value)).ok()??;
     let (fields, _) = split(&entry.key, &entry.value);
     entries.from(Bound::Included(fields)).next()?.0.strip_prefix(fields).map(key_digest)
+}
+
+/// A plain clone of a tree would report its writes to the gauge and the journal of its stripe.
+fn detached(container: &Stripes) -> Vec<Tree> {
+    let detach = |live| {
+        let mut copy = Tree::default();
+        copy.assign(live);
+        copy
+    };
+    container.unordered().into_iter().map(detach).collect()
 }
 
 fn hidden_name(id: &Id, container: &Stripes) -> String {

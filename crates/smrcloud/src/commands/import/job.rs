@@ -1,6 +1,5 @@
 //! One run of an import, from reading the file to the report.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::ExitCode;
@@ -8,13 +7,16 @@ use std::process::ExitCode;
 use serde_json::json;
 use smr_rows::read::{Checked, Destination, Error, Input, Options, PROBLEMS_MAX};
 use smr_schema::{Catalog, form};
-use smr_state::import::{Answer, Id, Problem, Progress, ROWS_MAX, Request, Step, Target};
+use smr_state::import::{
+    Answer, Count, Existing, Id, Problem, Progress, ROWS_MAX, Refusal, Request, Row, Step, Target,
+};
 use smr_text::layout::fitted;
 use smr_text::words::enumeration;
 
-use super::marks::Marks;
+use super::counters::Numbering;
+use super::marks::{Marks, mark};
 use super::report::{self, Meter, Summary};
-use super::session::{Numbered, Session, problems, progress, unexpected};
+use super::session::{Numbered, Session, accepted, problems, progress, unexpected};
 use crate::input;
 use crate::output::{Code, Output, Trouble};
 
@@ -24,9 +26,6 @@ const COMMANDS_AHEAD: usize = 64;
 
 /// Most commands that one request checks. The program decodes them one after the other.
 const CHECKED_MAX: usize = 256;
-
-/// The positions at which an import [marks](Marks) its rows, besides its end. It may be cancelled before.
-const EARLY_MARKS: [u64; 2] = [1, 16];
 
 /// The treatment of a new file with rows that an earlier import has run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,19 +74,51 @@ impl<'a> Job<'a> {
         Ok(Job { session, id: Id { target, input }, rows, file, output })
     }
 
-    pub(super) fn fill_table(mut self, replaces: bool) -> Result<ExitCode, Trouble> {
-        let begun = self.begin(replaces)?;
-        let mut reached = self.send(begun, self.rows.rows)?;
+    pub(super) fn fill_table(
+        mut self,
+        existing: Existing,
+        numbering: Numbering<'_>,
+    ) -> Result<ExitCode, Trouble> {
+        let begun = self.begin(existing)?;
+        if begun.is_complete {
+            return self.close(&begun);
+        }
+        let advanced = match numbering.plan(&self.counters()?, self.rows.highest) {
+            Err(refusal) if begun.position == 0 => return self.forget().and(Err(refusal)),
+            planned => planned?,
+        };
+        let reached = self.send(begun)?;
         if reached.problems > 0 {
             return Err(self.reject(&reached)?);
-        } else if !reached.is_complete {
-            reached = progress(self.step(Step::Commit { replaces })?)?;
         }
-        self.close(&reached)
+        if let Some(counter) = advanced {
+            let note = format!("`{}` continues after {}", counter.name, counter.number);
+            self.conclude(Step::Advance { counter, existing })?;
+            self.output.note(&note);
+        }
+        let committed = self.conclude(Step::Commit { existing })?;
+        self.close(&committed)
+    }
+
+    fn counters(&mut self) -> Result<Vec<Count>, Trouble> {
+        let answer = self.session.ask(&Request::Counters(self.id.target.name().to_owned()))?;
+        if let Answer::Counters(all) = answer { Ok(all) } else { Err(unexpected()) }
+    }
+
+    /// Takes a step that compares the rows with those of the table. After a conflict, no import is open.
+    fn conclude(&mut self, step: Step) -> Result<Progress, Trouble> {
+        match self.session.try_ask(&Request::Step(self.id.clone(), step))? {
+            Answer::Refused(Refusal::Conflicts { count, first }) => {
+                self.forget()?;
+                let problems = self.rows.locate(&first).map_err(Trouble::new)?;
+                Err(report::bad_rows(&self.file, count, &problems, self.output))
+            }
+            answer => progress(accepted(answer)?),
+        }
     }
 
     pub(super) fn run_commands(mut self, repeats: Repeats) -> Result<ExitCode, Trouble> {
-        let begun = self.begin(false)?;
+        let begun = self.begin(Existing::Refuse)?;
         if begun.rows != self.rows.rows {
             let (file, before, now) = (&self.file, begun.rows, self.rows.rows);
             return Err(Trouble::new(format!(
@@ -107,12 +138,8 @@ impl<'a> Job<'a> {
         {
             return self.forget().and(Err(repeated));
         }
-        let (mut reached, output, rows) = (begun, self.output, self.rows.rows);
+        let (reached, output) = (self.send(begun)?, self.output);
         if !reached.is_closed {
-            for end in EARLY_MARKS.into_iter().filter(|end| *end < rows).chain([rows]) {
-                reached = self.send(reached, end)?;
-                self.mark(end)?;
-            }
             self.each_problem(|it| Ok(output.event(&report::document(&it), |_| report::line(&it))?))?;
         }
         self.close(&reached)
@@ -124,7 +151,7 @@ impl<'a> Job<'a> {
         if let (Target::Verb(verb), Answer::Imports(all)) = (&self.id.target, &forgotten)
             && all.iter().any(|import| import.is_closed)
         {
-            Marks { session: &self.session, verb }.remove(&mut self.rows)?;
+            Marks { session: &mut self.session, verb }.remove(&mut self.rows)?;
         }
         Ok(forgotten)
     }
@@ -137,26 +164,13 @@ impl<'a> Job<'a> {
     fn check_repeats(&mut self) -> Result<Option<Trouble>, Trouble> {
         let (meter, verb) =
             (Meter::new("comparing", Some(self.rows.rows), self.output), self.id.target.name());
-        let marks = Marks { session: &self.session, verb };
+        let marks = Marks { session: &mut self.session, verb };
         Ok(marks.first_among(&mut self.rows, |position| meter.show(position))?.map(|line| {
             let file = &self.file;
             Trouble::new(format!("{file}: an earlier import has run the row in line {line} through `{verb}`")).help(
                 "nothing was imported. Put only the rows that have not run into a file; --run-twice runs all rows",
             )
         }))
-    }
-
-    fn mark(&mut self, end: u64) -> Result<(), Trouble> {
-        let mut refused_lines = BTreeSet::new();
-        self.each_problem(|problem| {
-            refused_lines.insert(problem.line);
-            Ok(())
-        })?;
-        Marks { session: &self.session, verb: self.id.target.name() }.write(
-            &mut self.rows,
-            end,
-            &refused_lines,
-        )
     }
 
     /// The error that names the rows from `position` on which the program cannot decode, if any.
@@ -178,16 +192,16 @@ impl<'a> Job<'a> {
         }
     }
 
-    fn begin(&mut self, replaces: bool) -> Result<Progress, Trouble> {
-        let begun = progress(self.step(Step::Begin { rows: self.rows.rows, replaces })?)?;
+    fn begin(&mut self, existing: Existing) -> Result<Progress, Trouble> {
+        let begun = progress(self.step(Step::Begin { rows: self.rows.rows, existing })?)?;
         if begun.position > 0 && !begun.is_closed {
             self.output.note(&format!("continuing after row {} of {}", begun.position, begun.rows));
         }
         Ok(begun)
     }
 
-    /// Sends the rows before the position `until` that the service lacks.
-    fn send(&mut self, mut reached: Progress, until: u64) -> Result<Progress, Trouble> {
+    /// Sends the rows that the service lacks.
+    fn send(&mut self, mut reached: Progress) -> Result<Progress, Trouble> {
         let Progress { rows, mut position, .. } = reached;
         let (is_table, form, bytes_max) =
             (self.id.target.table().is_some(), self.rows.form, self.session.bytes_max);
@@ -197,13 +211,13 @@ impl<'a> Job<'a> {
         };
         let mut left = self.rows.from(position).map_err(Trouble::new)?;
         let next = || {
-            if position >= until {
-                return Ok(None);
-            }
             let mut rows = left.take(rows_max, &verb, bytes_max).map_err(Trouble::new)?;
             let end = position + rows.len() as u64;
             let (step, row) = match rows.pop_if(|_| !is_table) {
-                Some(row) => (Step::Run { position, line: row.line }, Some(row.value)),
+                Some(Row { line, value, .. }) => {
+                    let mark = Some(mark(self.id.target.name(), &value[verb.len()..]));
+                    (Step::Run { position, line, mark }, Some(value))
+                }
                 None if rows.is_empty() => return Ok(None),
                 None => (Step::Add { position, rows, form }, None),
             };

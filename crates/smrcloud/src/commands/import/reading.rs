@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use clap::{Args, value_parser};
-use smr_rows::read::{Charset, DateOrder, Decimal, Kind, Options};
+use smr_rows::read::{BytesForm, Charset, DateOrder, Decimal, Dialect, Kind, Options, TimeUnit, Zone};
 
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Reading the file")]
@@ -18,13 +18,32 @@ pub(super) struct Reading {
     /// Leave a column out; may be repeated.
     #[arg(long, value_name = "COLUMN")]
     skip: Vec<String>,
-    /// CSV: text, integer, number, boolean, date, date-time or json.
+    /// Give the default of the field in place of a null or an empty cell; may be repeated.
+    #[arg(long, value_name = "COLUMN")]
+    default_if_null: Vec<String>,
+    /// Read a column as text, integer, number, decimal, boolean, date, date-time, local-date-time, bytes or
+    /// json.
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = pair::<Kind>)]
     types: Vec<(String, Kind)>,
+    /// The zone of times without an offset, such as Europe/Berlin or UTC; none keeps them without one.
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<Zone>,
+    /// Read a number for a date or a time as seconds or milliseconds since 1970.
+    #[arg(long, value_name = "UNIT")]
+    unix_times: Option<TimeUnit>,
+    /// How a text stands for bytes: base64, hex or text; not needed for bytea.
+    #[arg(long, value_name = "FORM")]
+    bytes: Option<BytesForm>,
+    /// CSV: the program that has written it: spreadsheet, postgres-csv or postgres-text.
+    #[arg(long, value_name = "NAME")]
+    dialect: Option<Dialect>,
+    /// CSV: the text that stands for null, such as NULL.
+    #[arg(long, value_name = "TEXT")]
+    null: Option<String>,
     /// CSV: the sign before a fraction, point or comma.
     #[arg(long, value_name = "SIGN")]
     decimal: Option<Decimal>,
-    /// CSV: the order in 01/02/2024, dmy or mdy.
+    /// The order in 01/02/2024, dmy or mdy.
     #[arg(long, value_name = "ORDER")]
     dates: Option<DateOrder>,
     /// CSV: the sign between cells, or tab.
@@ -43,16 +62,23 @@ pub(super) struct Reading {
 
 impl Reading {
     pub(super) fn options(&self) -> Options {
-        let Reading { key_column, rename, skip, types, .. } = self.clone();
+        let Reading { key_column, rename, skip, default_if_null, types, time_zone, null, .. } = self.clone();
+        let Reading { unix_times, bytes, dialect, .. } = *self;
         let Reading { decimal, dates, separator, header_line, last_line, encoding, .. } = *self;
         Options {
             key_column,
             encoding,
+            dialect,
+            null,
             separator,
             header_line,
             last_line,
             decimal,
             dates,
+            time_zone,
+            unix_times,
+            bytes,
+            default_if_null,
             skip,
             rename,
             types,

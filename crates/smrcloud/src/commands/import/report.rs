@@ -21,6 +21,8 @@ const SHOWN_MAX: usize = 20;
 /// Time between two lines of progress in a log.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
+const FORGETS: &str = "--cancel with this file forgets that";
+
 #[derive(Serialize)]
 pub(super) struct Summary {
     /// The table of `--table`.
@@ -54,13 +56,8 @@ impl Summary {
         if self.refused > 0 {
             _ = write!(text, ", and refused {}", self.refused);
         }
-        let again = if self.via.is_some() {
-            "--cancel with this file forgets that"
-        } else {
-            "--replace does it again"
-        };
         fitted(&match self.repeated {
-            true => format!("nothing has changed: a run at {} has {text}. {again}", utc(self.changed)),
+            true => format!("nothing has changed: a run at {} has {text}. {FORGETS}", utc(self.changed)),
             false => text,
         })
     }

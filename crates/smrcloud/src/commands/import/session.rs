@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesOrdered;
 use smr_admin::operations::import::{GRANT_MS, Grant, GrantImport};
 use smr_client::{Client, Config, Failure, UNAVAILABLE};
@@ -71,18 +70,13 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn ask(&mut self, request: &Request) -> Result<Answer, Trouble> {
-        let command = request.after(&self.head(request)?);
-        answer(&self.call(&command)?)
+        accepted(self.try_ask(request)?)
     }
 
-    /// Sends requests that need no grant, all at once. A refusal counts as an answer.
-    pub(super) fn ask_all(&self, requests: impl Iterator<Item = Request>) -> Result<Vec<Answer>, Trouble> {
-        let commands = Vec::from_iter(requests.map(|request| request.after(HEAD)));
-        let calls = join_all(commands.iter().map(async |command| self.client.call(command.clone()).await));
-        let results = commands.iter().zip(self.runtime.block_on(calls));
-        let replies =
-            results.map(|(command, result)| result.map_or_else(|_| self.call(command), |it| Ok(it.outcome)));
-        replies.map(|reply| Answer::of(&reply?).ok_or_else(unexpected)).collect()
+    /// A refusal counts as an answer.
+    pub(super) fn try_ask(&mut self, request: &Request) -> Result<Answer, Trouble> {
+        let command = request.after(&self.head(request)?);
+        Answer::of(&self.call(&command)?).ok_or_else(unexpected)
     }
 
     pub(super) fn call(&self, command: &[u8]) -> Result<Vec<u8>, Trouble> {
@@ -132,7 +126,7 @@ impl<'a> Session<'a> {
                     return Err(Trouble::new("the import has begun again elsewhere").help(REPEAT));
                 }
                 (Ok(Err(trouble)), _) => return Err(trouble),
-                (Err(Failure::Fault(why)), &Request::Step(ref id, Step::Run { position, line })) => {
+                (Err(Failure::Fault(why)), &Request::Step(ref id, Step::Run { position, line, .. })) => {
                     let skip = Step::Skip { position, problem: Problem::new(line, why) };
                     (part.request, part.row) = (Request::Step(id.clone(), skip), None);
                 }
@@ -211,15 +205,16 @@ pub(super) fn unexpected() -> Trouble {
 }
 
 fn answer(reply: &[u8]) -> Result<Answer, Trouble> {
-    match Answer::of(reply).ok_or_else(unexpected)? {
-        Answer::Refused(why) => Err(refused(&why)),
-        answer => Ok(answer),
-    }
+    accepted(Answer::of(reply).ok_or_else(unexpected)?)
 }
 
-pub(super) fn refused(why: &Refusal) -> Trouble {
+pub(super) fn accepted(answer: Answer) -> Result<Answer, Trouble> {
+    if let Answer::Refused(why) = &answer { Err(refused(why)) } else { Ok(answer) }
+}
+
+fn refused(why: &Refusal) -> Trouble {
     Trouble::new(why).help(match why {
-        Refusal::NotEmpty => "--replace replaces all its rows, and --via adds rows through a command",
+        Refusal::NotEmpty => "--append adds to its rows, and --replace deletes them",
         Refusal::OtherInput { .. } => {
             "finish it with its file, or end it: the same command with --cancel and no file. With --via, \
              leave the rows that have run out of the next file"

@@ -28,7 +28,7 @@ async fn rows_are_checked_first_return_from_an_export_and_run_once_through_kills
 
 async fn fill_table(service: &Service) {
     service.write("bad.csv", &format!("{SHEET}007;C;1.1.2000;14;\nd;D;1.1.2000;13;\ne;E;1.1.2000;15;-1\n"));
-    let said = fails(service, "import kv bad.csv --table patients");
+    let said = fails(service, "import kv bad.csv --table patients --no-counter");
     for part in
         ["line 7: another row has the same key (line 4)", "values (line 5)", "line 9: ", "greater than 0"]
     {
@@ -37,7 +37,8 @@ async fn fill_table(service: &Service) {
     assert_eq!(service.call("insured 0012").await, "[]");
 
     service.write("ward.csv", SHEET);
-    service.succeeds("import kv ward.csv --table patients");
+    assert!(fails(service, "import kv ward.csv --table patients").contains("--counter visits"));
+    service.succeeds("import kv ward.csv --table patients --no-counter");
     let row = r#"[{"born":"1980-03-04","insurance":"0012","name":"=Änne","ward":"A","weight":61.5}]"#;
     assert_eq!(service.call("insured 0012").await, row);
     assert!(service.succeeds("import kv ward.csv --table patients").contains("nothing has changed"));
@@ -50,9 +51,16 @@ async fn fill_table(service: &Service) {
     export("csv", "out.csv");
     assert!(fails(service, "import kv out.csv --table patients").contains("--replace"));
     for file in ["out.csv", "out.jsonl"] {
-        service.succeeds(&format!("import kv {file} --table patients --replace"));
+        service.succeeds(&format!("import kv {file} --table patients --replace --no-counter"));
         assert_eq!(export("jsonl", &format!("{file}.jsonl")), before);
     }
+
+    let append = "import kv more.csv --table patients --append";
+    service.write("more.csv", "key,name,born,insurance\nc,C,2000-01-01,14\nd,D,2000-01-01,13\n");
+    assert!(fails(service, append).contains("line 3: index"));
+    service.write("more.csv", "key,name,born,insurance\nc,C,2000-01-01,14\n");
+    service.succeeds(append);
+    assert_eq!(export("jsonl", "more.jsonl").lines().count(), 3);
 }
 
 async fn run_commands(service: &Service) {
@@ -61,7 +69,7 @@ async fn run_commands(service: &Service) {
     let numbers = ["0".into(), "-1".into()].into_iter().chain((1..=VISITS).map(|it| it.to_string()));
     let visits = String::from_iter(numbers.map(visit));
     service.write("visits.jsonl", &format!("{visits}{{\"number\":0,\"day\":\"soon\"}}"));
-    assert!(fails(service, line).contains(&format!("line {}: argument `day`", VISITS + 3)));
+    assert!(fails(service, line).contains(&format!("line {}: `day`", VISITS + 3)));
     assert_eq!(service.call("count").await, "0");
 
     service.write("visits.jsonl", &visits);
@@ -91,6 +99,8 @@ async fn run_commands(service: &Service) {
     let corrected = "import kv corrected.jsonl --via visit";
     assert!(fails(service, corrected).contains("has run the row in line 3"));
     assert_eq!(service.call("count").await, VISITS.to_string());
+    service.write("corrected.jsonl", &visit("333".into()));
+    assert!(fails(service, corrected).contains("has run the row in line 1"));
     service.write("corrected.jsonl", &next);
     service.succeeds(corrected);
     service.write("corrected.jsonl", &(next + &visit((VISITS + 2).to_string())));

@@ -2,7 +2,8 @@
 
 use smr_state::Table;
 use smr_state::import::{
-    Answer, Form, GRANTED, HEAD, Id, Progress, Refusal, Request, Row, Step, Target, key_digest,
+    Answer, Count, Existing, Form, GRANTED, HEAD, Id, Progress, Refusal, Request, Row, Step, Target,
+    key_digest,
 };
 
 use super::*;
@@ -67,6 +68,7 @@ impl Service {
     fn execute(&mut self, commands: Vec<HostCommand>) -> Vec<Vec<u8>> {
         let mut state = State::new();
         let beds = state.table("beds");
+        state.sequence("numbers");
         state.unique_index(&beds, "numbers", |key: String, number: u64| {
             key.starts_with('u').then_some(number)
         });
@@ -133,7 +135,7 @@ fn verb() -> Id {
 }
 
 fn begin(rows: u64) -> Step {
-    Step::Begin { rows, replaces: false }
+    Step::Begin { rows, existing: Existing::Refuse }
 }
 
 fn command(text: &str) -> HostCommand {
@@ -146,17 +148,21 @@ fn a_table_changes_at_the_commit_and_no_repeat_has_an_effect() {
     service.step(table(), begin(2)).unwrap();
     assert_eq!(service.add(1, &[("ub", 2)]), Ok(0));
     assert_eq!([0, 0].map(|position| service.add(position, &[("ua", 1)])), [Ok(1), Ok(1)]);
-    assert_eq!(service.step(table(), Step::Commit { replaces: true }), Err(Refusal::Malformed));
+    assert_eq!(service.step(table(), Step::Commit { existing: Existing::Replace }), Err(Refusal::Malformed));
     let other = Id { input: Digest([1; 32]), ..table() };
     assert_eq!(service.step(other, begin(2)), Err(Refusal::OtherInput { position: 1, rows: 2 }));
     service.add(1, &[("ub", 2)]).unwrap();
     service.execute(vec![command("add old")]);
-    assert_eq!(service.step(table(), Step::Commit { replaces: false }), Err(Refusal::NotEmpty));
+    assert_eq!(service.step(table(), Step::Commit { existing: Existing::Refuse }), Err(Refusal::NotEmpty));
     assert_eq!(service.rows, [("old".into(), 1)]);
-    service.step(table(), Step::Commit { replaces: true }).unwrap();
+    service.step(table(), Step::Commit { existing: Existing::Replace }).unwrap();
     let replies = service.execute(vec![command("add uc"), command("add new")]);
     assert!(replies[0].starts_with(b"error: index"), "the index has the imported rows");
-    let again = [Step::Begin { rows: 2, replaces: true }, Step::Commit { replaces: true }, Step::Close];
+    let again = [
+        Step::Begin { rows: 2, existing: Existing::Replace },
+        Step::Commit { existing: Existing::Replace },
+        Step::Close,
+    ];
     for step in again.into_iter().chain([Step::Close, begin(2)]) {
         assert!(service.step(table(), step).unwrap().is_complete);
     }
@@ -170,7 +176,52 @@ fn a_continued_import_is_refused_at_once_if_its_table_has_got_rows() {
     service.add(0, &[("a", 1)]).unwrap();
     service.execute(vec![command("add old")]);
     assert_eq!(service.step(table(), begin(2)), Err(Refusal::NotEmpty));
-    assert_eq!(service.step(table(), Step::Begin { rows: 2, replaces: true }).unwrap().position, 1);
+    assert_eq!(
+        service.step(table(), Step::Begin { rows: 2, existing: Existing::Replace }).unwrap().position,
+        1
+    );
+}
+
+#[test]
+fn appended_rows_join_those_of_the_table_unless_a_key_or_a_unique_index_conflicts() {
+    let existing = Existing::Keep;
+    // The table has fewer rows than the import, and then more.
+    for old in [&["add ua", "add b"][..], &["add ua", "add b", "add p q r"]] {
+        let mut service = Service::default();
+        service.execute(old.iter().copied().map(command).collect());
+        let before = service.rows.clone();
+        service.step(table(), Step::Begin { rows: 3, existing }).unwrap();
+        service.add(0, &[("b", 5), ("c", 5), ("ux", 1)]).unwrap();
+        let Err(Refusal::Conflicts { count: 2, first }) = service.step(table(), Step::Commit { existing })
+        else {
+            panic!("no conflicts")
+        };
+        assert!([&b"b"[..], b"ux"].iter().all(|key| first.iter().any(|it| it.key == key_digest(key))));
+        assert_eq!(service.rows, before);
+        service.ask(table(), Step::Forget);
+        service.step(table(), Step::Begin { rows: 3, existing }).unwrap();
+        service.add(0, &[("c", 5), ("d", 5), ("ux", 2)]).unwrap();
+        service.step(table(), Step::Commit { existing }).unwrap();
+        let replies = service.execute(vec![command("add uy"), command("add uz z")]);
+        assert!(replies.iter().all(|reply| reply.starts_with(b"error: index")), "the index has both sides");
+        assert_eq!(service.rows.len(), before.len() + 3);
+    }
+}
+
+#[test]
+fn a_counter_only_rises_and_only_for_an_import_that_can_commit() {
+    let count = |number| Count { name: "numbers".into(), number };
+    let advance = |number| Step::Advance { counter: count(number), existing: Existing::Refuse };
+    let mut service = Service::default();
+    service.step(table(), begin(1)).unwrap();
+    assert_eq!(service.step(table(), advance(9)), Err(Refusal::Malformed));
+    service.add(0, &[("7", 1)]).unwrap();
+    for number in [7, 3] {
+        service.step(table(), advance(number)).unwrap();
+    }
+    service.execute(vec![command("add old")]);
+    assert_eq!(service.step(table(), advance(9)), Err(Refusal::NotEmpty));
+    assert_eq!(service.send(&Request::Counters("beds".into())), Answer::Counters(vec![count(7)]));
 }
 
 #[test]
@@ -182,7 +233,7 @@ fn duplicates_bar_the_commit_and_a_forgotten_import_leaves_nothing() {
     let Answer::Problems(found) = service.ask(table(), Step::Problems { after_line: 0 }) else { panic!() };
     let first = Some(key_digest(b"ua"));
     assert_eq!(Vec::from_iter(found.iter().map(|it| (it.line, it.earlier))), [(2, first), (3, first)]);
-    assert_eq!(service.step(table(), Step::Commit { replaces: true }), Err(Refusal::Malformed));
+    assert_eq!(service.step(table(), Step::Commit { existing: Existing::Replace }), Err(Refusal::Malformed));
     service.ask(table(), Step::Forget);
     let mut unused = Service::default();
     unused.execute(Vec::new());
@@ -197,10 +248,10 @@ fn rows_that_an_earlier_release_has_checked_are_not_swapped_in() {
     assert_eq!(service.listed_positions(), [1]);
     service.release += 1;
     assert_eq!(service.listed_positions(), [0]);
-    assert_eq!(service.step(table(), Step::Commit { replaces: true }), Err(Refusal::Released));
+    assert_eq!(service.step(table(), Step::Commit { existing: Existing::Replace }), Err(Refusal::Released));
     assert_eq!(service.step(table(), begin(1)).unwrap().position, 0);
     service.add(0, &[("a", 1)]).unwrap();
-    service.step(table(), Step::Commit { replaces: true }).unwrap();
+    service.step(table(), Step::Commit { existing: Existing::Replace }).unwrap();
 }
 
 #[test]
@@ -224,9 +275,18 @@ fn a_client_without_a_grant_writes_no_table_and_cancels_no_import() {
 }
 
 #[test]
+fn the_steps_in_a_log_of_format_11_keep_their_meaning() {
+    let step = |bytes: Vec<u8>| borsh::from_slice::<Step>(&bytes).unwrap();
+    assert_eq!(step(smr_wire::encode(&(2_u8, true))), Step::Commit { existing: Existing::Replace });
+    assert_eq!(step(smr_wire::encode(&(3_u8, 4_u64, 5_u64))), Step::Run { position: 4, line: 5, mark: None });
+}
+
+#[test]
 fn each_row_runs_once_and_in_order_through_repeats_and_deadlocks() {
+    let mark = |position: u64| key_digest(&position.to_le_bytes());
     let run = |(position, text)| {
-        let request = Request::Step(verb(), Step::Run { position, line: position + 1 });
+        let request =
+            Request::Step(verb(), Step::Run { position, line: position + 1, mark: Some(mark(position)) });
         HostCommand { caller: CLIENT, command: request.after(&command(text).command) }
     };
     let rows = [(0, "add x y log"), (2, "add log"), (1, "add log no"), (3, "add z log")].map(run);
@@ -239,6 +299,9 @@ fn each_row_runs_once_and_in_order_through_repeats_and_deadlocks() {
         assert_eq!(service.rows[0], ("log".into(), 312), "seed {seed}");
         assert_eq!(service.step(verb(), Step::Close).unwrap().problems, 1);
         assert!(service.step(verb(), begin(4)).unwrap().is_closed);
+        let (refused, run) = (mark(1), mark(3));
+        assert_eq!(service.send(&Request::Unmark(vec![refused, run])), Answer::Marked(Some(1)));
+        assert_eq!(service.send(&Request::Recall(vec![refused, run, mark(0)])), Answer::Marked(Some(2)));
         service.chunks
     }));
     assert!(states.iter().all(|state| *state == states[0]));
