@@ -20,6 +20,7 @@ mod lines;
 mod mongo;
 mod number;
 mod options;
+mod record;
 mod records;
 mod scalar;
 mod schema;
@@ -39,7 +40,7 @@ use smr_state::import::Form;
 use self::checked::Collector;
 pub use self::checked::{Batches, Checked, PROBLEMS_MAX};
 use self::header::Header;
-pub use self::key::Numbered;
+pub use self::key::{COUNT_MAX, Numbered};
 pub use self::options::{
     BytesForm, Charset, DateOrder, Decimal, Destination, Dialect, Error, Kind, Options, TimeUnit, Zone,
 };
@@ -92,6 +93,9 @@ impl Input {
             let header = Header::find(&text, &schema, options)?;
             if header.is_exported() && to.table.is_none() {
                 let help = "for --via, export it as JSON Lines or with --plain; or import it with --table";
+                return Err(Error::new("it is the export of a table for spreadsheets", help));
+            } else if header.is_exported() && options.converts_times() {
+                let help = "to convert its times, export it as JSON Lines";
                 return Err(Error::new("it is the export of a table for spreadsheets", help));
             } else if header.is_exported() {
                 options.refuse_columns()?;

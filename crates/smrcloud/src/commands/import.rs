@@ -16,7 +16,7 @@ use serde_json::json;
 use smr_state::import::{Answer, Existing, Request, Target};
 use smr_text::layout::fitted;
 
-use self::counters::Numbering;
+use self::counters::{Named, Numbering};
 use self::etcd::Etcd;
 use self::job::{Job, Repeats};
 use self::reading::Reading;
@@ -45,9 +45,11 @@ pub(crate) struct Import {
     /// Keep the rows that the table has. A conflict with one of them refuses the whole file.
     #[arg(long, conflicts_with_all = ["replace", "via", "list", "from_etcd", "from_snapshot"])]
     append: bool,
-    /// The counter or sequence that numbers the keys. It advances to the highest imported number.
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["via", "list", "from_etcd", "from_snapshot"])]
-    counter: Option<String>,
+    /// The counter or sequence that numbers the keys. It advances to the highest imported number, or to
+    /// NUMBER.
+    #[arg(long, value_name = "NAME[=NUMBER]")]
+    #[arg(conflicts_with_all = ["via", "list", "from_etcd", "from_snapshot"])]
+    counter: Option<Named>,
     /// No counter or sequence numbers the keys. Otherwise keys above the number of one are refused.
     #[arg(long, conflicts_with_all = ["counter", "via", "list", "from_etcd", "from_snapshot"])]
     no_counter: bool,
@@ -111,7 +113,7 @@ impl Import {
 
     fn numbering(&self) -> Numbering<'_> {
         let unnamed = if self.no_counter { Numbering::None } else { Numbering::Unknown };
-        self.counter.as_deref().map_or(unnamed, Numbering::By)
+        self.counter.as_ref().map_or(unnamed, Numbering::By)
     }
 }
 

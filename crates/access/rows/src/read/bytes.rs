@@ -7,6 +7,12 @@ use crate::json;
 
 /// The bytes for which `text` stands in a field of this kind.
 pub(super) fn read(text: &str, stated: Option<BytesForm>, kind: Kind) -> Result<Vec<u8>, &'static str> {
+    // `export --plain` writes the stored form.
+    let stored = text.strip_prefix(r#"{"base64":""#).and_then(|rest| rest.strip_suffix(r#""}"#));
+    let (text, stated) = match stored {
+        Some(base64) if stated.is_none() && kind == Kind::Bytes => (base64, Some(BytesForm::Base64)),
+        _ => (text, stated),
+    };
     let form = stated.or(text.starts_with("\\x").then_some(BytesForm::Hex)).or(match kind {
         Kind::Base64 => Some(BytesForm::Base64),
         Kind::Utf8 => Some(BytesForm::Text),

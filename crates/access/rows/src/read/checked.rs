@@ -10,7 +10,7 @@ use smr_crypto::Digest;
 use smr_crypto::digest::Hasher;
 use smr_state::import::{Conflict, Form, Problem, Row, key_digest};
 
-use super::key::{Numbered, number_in};
+use super::key::{Numbered, numbered};
 use super::options::{Destination, Error};
 use crate::json;
 
@@ -204,7 +204,7 @@ impl<'a> Collector<'a> {
         };
         match entry.and_then(fitting) {
             Ok(Entry { key, value }) => {
-                self.highest = self.highest.max(number_in(&key).map(|number| Numbered { number, line }));
+                self.highest = self.highest.max(numbered(&key, line));
                 let bytes = smr_wire::encode(&Row { line, key, value });
                 self.hasher.part(&bytes);
                 self.file.write_all(&bytes).map_err(Error::Temporary)?;

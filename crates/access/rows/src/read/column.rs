@@ -3,7 +3,6 @@
 use smr_text::shell;
 use smr_text::words::quoted;
 
-use super::dialect::Cell;
 use super::options::{Decimal, Kind, Options};
 use super::scalar::Scalars;
 use super::schema::Field;
@@ -24,7 +23,7 @@ pub(super) struct Column<'a> {
 
 impl<'a> Column<'a> {
     pub(super) fn new(index: usize, title: &'a str, field: Field, options: &'a Options) -> Column<'a> {
-        let any = || vec![Kind::Boolean, Kind::Number, Kind::Date, Kind::DateTime];
+        let any = || vec![Kind::Boolean, Kind::Number, Kind::Date, Kind::DateTime, Kind::Json];
         Column {
             index,
             title,
@@ -114,6 +113,15 @@ impl<'a> Column<'a> {
         self.scalars.options.type_of(self.title).is_some()
             && values.schema.field(&self.field.name).is_some_and(|it| it.of.kind == Some(Kind::Text))
     }
+}
+
+/// The meaning of a cell.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cell<'a> {
+    /// Of a spreadsheet, which has one form for null, empty text and the default.
+    Blank,
+    Null,
+    Text(&'a str),
 }
 
 pub(super) fn whole_float_advice(title: &str) -> String {

@@ -1,7 +1,7 @@
 //! The text format of PostgreSQL's `COPY`, which MySQL's `INTO OUTFILE` resembles.
 
 use super::options::Error;
-use super::records::{Record, Written};
+use super::record::{Record, Written};
 use super::text::{LINE_BYTES_MAX, Text};
 
 pub(super) const NULL: &str = "\\N";

@@ -4,22 +4,13 @@
 use smr_text::shell;
 use smr_text::words::quoted;
 
-use super::column::Column;
+use super::column::{Cell, Column};
 use super::copy_text::NULL;
 use super::header::Header;
 use super::options::{Dialect, Error, Kind, Options};
-use super::records::{Record, Written};
+use super::record::{Record, Written};
 
 const AS_BLANK: &str = "--dialect spreadsheet gives null or the default";
-
-/// The meaning of a cell.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Cell<'a> {
-    /// Of a spreadsheet, which has one form for null, empty text and the default.
-    Blank,
-    Null,
-    Text(&'a str),
-}
 
 impl Dialect {
     pub(super) fn cell<'a>(self, record: &'a Record, index: usize, options: &Options) -> Cell<'a> {

@@ -6,7 +6,8 @@ use super::checked::{Collector, Entry, Object};
 use super::header::Header;
 use super::number;
 use super::options::{Decimal, Error};
-use super::records::{Record, Records};
+use super::record::Record;
+use super::records::Records;
 use crate::cell;
 
 pub(super) const DIFFERS: &str = "it has no value, because the replicas differed on it";

@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use smr_text::words::enumeration;
 
 use super::options::{Error, Options, is_same_name};
-use super::records::{Record, Records, Spaces};
+use super::record::Record;
+use super::records::{Records, Spaces};
 use super::schema::Schema;
 use super::text::{Opener, Text};
 use crate::cell;

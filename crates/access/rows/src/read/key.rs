@@ -5,7 +5,7 @@ use super::number;
 use crate::json;
 
 /// The counters of most SDKs end here, and no other gets so far.
-const COUNT_MAX: u64 = (1 << 53) - 1;
+pub const COUNT_MAX: u64 = (1 << 53) - 1;
 
 /// An ObjectId has 24 hex digits, and a UUID 32.
 const RANDOM_DIGITS_MIN: usize = 24;
@@ -15,6 +15,8 @@ const RANDOM_DIGITS_MIN: usize = 24;
 pub struct Numbered {
     pub number: u64,
     pub line: u64,
+    /// Whether the key has further numbers, as `2024/0017` does.
+    pub has_others: bool,
 }
 
 /// The key that a JSON value stands for.
@@ -32,20 +34,23 @@ pub(super) fn of_json(value: &str) -> Result<Vec<u8>, &'static str> {
     Ok(key.into_bytes())
 }
 
-/// The last number in a key, as in `17`, `order-17` and `2024/0017a`, or the integer of a Rust program.
-pub(super) fn number_in(key: &[u8]) -> Option<u64> {
-    let number = match str::from_utf8(key).ok().filter(|text| !text.contains(char::is_control)) {
+/// The highest number in a key, as in `17` and `order-17`, or the integer of a Rust program.
+pub(super) fn numbered(key: &[u8], line: u64) -> Option<Numbered> {
+    let mut numbers = match str::from_utf8(key).ok().filter(|text| !text.contains(char::is_control)) {
         Some(text) if is_random(text) => return None,
-        Some(text) => text.rsplit(|it: char| !it.is_ascii_digit()).find(|it| !it.is_empty())?.parse().ok()?,
-        None if key.len() <= 8 => {
-            // A signed integer has its first bit inverted.
-            let (first, rest) = key.split_first()?;
-            let first = if *first == 0x80 && key.len() >= 4 { 0 } else { u64::from(*first) };
-            rest.iter().fold(first, |number, byte| number << 8 | u64::from(*byte))
+        Some(text) => {
+            Vec::from_iter(text.split(|it: char| !it.is_ascii_digit()).filter_map(|it| it.parse().ok()))
         }
-        None => u64::from_be_bytes(*key.last_chunk()?),
+        None => Vec::from_iter(key.rchunks(size_of::<u64>()).map(integer)),
     };
-    (number <= COUNT_MAX).then_some(number)
+    numbers.retain(|number| *number <= COUNT_MAX);
+    Some(Numbered { number: *numbers.iter().max()?, line, has_others: numbers.len() > 1 })
+}
+
+/// A signed integer has its first bit inverted.
+fn integer(bytes: &[u8]) -> u64 {
+    let unsigned = bytes.strip_prefix(&[0x80]).filter(|rest| rest.len() >= 3).unwrap_or(bytes);
+    unsigned.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
 fn is_random(key: &str) -> bool {
@@ -61,11 +66,11 @@ mod tests {
 
     #[test]
     fn a_key_has_the_number_that_a_counter_could_have_given() {
-        for key in [&b"17"[..], b"order-000017", b"2024/17a", &17_u64.to_be_bytes(), b"\x80\0\0\x11"] {
-            assert_eq!(number_in(key), Some(17), "{key:?}");
+        for key in [&b"17"[..], b"order-000017", b"17a/2", &17_u64.to_be_bytes(), b"\x80\0\0\x11"] {
+            assert_eq!(numbered(key, 1).map(|it| it.number), Some(17), "{key:?}");
         }
         for key in ["", "ann", "65f1c0de0a1b2c3d4e5f6071", "99999999999999999999999"] {
-            assert_eq!(number_in(key.as_bytes()), None, "{key}");
+            assert_eq!(numbered(key.as_bytes(), 1), None, "{key}");
         }
     }
 }

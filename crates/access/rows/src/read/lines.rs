@@ -24,9 +24,17 @@ const NO_EXPORT: &str = "it is no row of an export; name the field with the key 
 
 /// Whether the text begins like JSON Lines.
 pub(super) fn begins(mut text: Text<'_>) -> Result<bool, Error> {
-    while let Some((_, line)) = text.line()? {
+    let mut comment = None;
+    while let Some((number, line)) = text.line()? {
         match line.trim() {
             "" => {}
+            line if line.starts_with('#') || line.starts_with("//") => comment = comment.or(Some(number)),
+            line if let Some(number) = comment.filter(|_| line.starts_with('{')) => {
+                return Err(Error::new(
+                    format!("line {number} is a comment"),
+                    "JSON Lines have none; delete it",
+                ));
+            }
             "{" => {
                 return Err(Error::new("its objects span several lines", "`jq -c . FILE` prints JSON Lines"));
             }
@@ -41,6 +49,9 @@ pub(super) fn begins(mut text: Text<'_>) -> Result<bool, Error> {
             }
             line => return Ok(line.starts_with('{')),
         }
+    }
+    if comment.is_some() {
+        return Ok(false);
     }
     Err(Error::new("it is empty", "check the program that has written it"))
 }
@@ -76,6 +87,9 @@ pub(super) fn read(
             }
             (Ok(fields), None) => rows.add(number, fields.plain(key, &values))?,
             (Ok(fields), Some(table)) => match fields.exported(table).transpose() {
+                Some(Ok(entry)) if rows.expect_json().is_ok() => {
+                    rows.add(number, fields.fitted(entry, &values))?;
+                }
                 Some(entry) => rows.add(number, entry.map_err(String::from))?,
                 None => others += 1,
             },
@@ -153,6 +167,18 @@ impl<'a> Fields<'a> {
             _ => return Err(self.get("differs").map_or(NO_EXPORT, |_| DIFFERS)),
         };
         Ok(Some(Entry { key, value }))
+    }
+
+    /// Only a line of an export names its collection. Its value stays as it is, unless a flag converts times.
+    fn fitted(&self, entry: Entry, values: &Values<'_>) -> Result<Entry, String> {
+        let is_exported = COLLECTIONS.iter().any(|kind| self.get(kind).is_some());
+        let Some(given) = self.get("value").filter(|_| !is_exported || values.options.converts_times())
+        else {
+            return Ok(entry);
+        };
+        let mut value = Vec::with_capacity(given.len());
+        values.write("value", given, Some(&values.schema.whole), &mut value)?;
+        Ok(Entry { value, ..entry })
     }
 
     fn has_only_parts(&self) -> bool {

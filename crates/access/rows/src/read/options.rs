@@ -57,6 +57,10 @@ impl Options {
         self.default_if_null.iter().any(|name| is_same_name(name, column))
     }
 
+    pub(super) fn converts_times(&self) -> bool {
+        self.time_zone.is_some() || self.unix_times.is_some()
+    }
+
     pub(super) fn is_postgres(&self) -> bool {
         matches!(self.dialect, Some(Dialect::PostgresCsv | Dialect::PostgresText))
     }
@@ -70,10 +74,10 @@ impl Options {
 
     /// The rows of an export stay as they are.
     pub(super) fn refuse_columns(&self) -> Result<(), Error> {
-        if self.columns().next().is_none() && self.time_zone.is_none() && self.unix_times.is_none() {
+        if self.columns().next().is_none() {
             return Ok(());
         }
-        let help = "leave out the flags that change columns and times, or add --key-column for plain rows";
+        let help = "leave out the flags that name columns, or add --key-column for plain rows";
         Err(Error::new("it is read as an export, whose rows stay as they are", help))
     }
 

@@ -6,6 +6,7 @@ use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
 use super::copy_text;
 use super::options::{Dialect, Error, Options};
+use super::record::{Record, Written};
 use super::text::{LINE_BYTES_MAX, Text};
 
 /// As in spreadsheets.
@@ -24,32 +25,6 @@ pub(super) struct Records<'a> {
 pub(super) enum Spaces {
     Dropped,
     Kept,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(super) struct Record {
-    pub(super) line: u64,
-    pub(super) cells: Vec<String>,
-    /// One for each cell.
-    pub(super) written: Vec<Written>,
-}
-
-/// The form of a cell in the file.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Written {
-    Plain,
-    /// With the spaces that were dropped.
-    Padded(String),
-    Quoted,
-    /// In the text format of `COPY`, as is the next.
-    Escaped,
-    Null,
-}
-
-impl Record {
-    pub(super) fn filled(&self) -> impl Iterator<Item = &str> {
-        self.cells.iter().map(String::as_str).filter(|cell| !cell.is_empty())
-    }
 }
 
 impl<'a> Records<'a> {

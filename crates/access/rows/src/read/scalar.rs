@@ -32,7 +32,8 @@ impl<'a> Scalars<'a> {
             }
             Kind::Date => self.dates.observe(cell) && !cell.contains(':'),
             Kind::DateTime | Kind::LocalDateTime => self.dates.observe(cell),
-            Kind::Text | Kind::Bytes | Kind::Base64 | Kind::Utf8 | Kind::Json => true,
+            Kind::Json => self.options.is_postgres() && cell.starts_with(['{', '[']) && json::is_valid(cell),
+            Kind::Text | Kind::Bytes | Kind::Base64 | Kind::Utf8 => true,
         }
     }
 

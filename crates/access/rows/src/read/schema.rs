@@ -17,6 +17,8 @@ pub(super) struct Schema {
     pub(super) is_open: bool,
     /// Whether a value is no object. It is then the only field.
     pub(super) is_bare: bool,
+    /// Of a row.
+    pub(super) whole: Type,
     /// They refer to each other by their places, since they may form a circle.
     types: Vec<Type>,
 }
@@ -40,26 +42,26 @@ pub(super) struct Type {
 
 impl Schema {
     pub(super) fn of(root: &Value) -> Schema {
-        let open = Schema { fields: Vec::new(), is_open: true, is_bare: false, types: Vec::new() };
-        let [only] = choices(root, root)[..] else { return open };
         let mut types = Types { root, all: Vec::new(), places: BTreeMap::new() };
-        let Some(properties) = only["properties"].as_object().filter(|_| only["format"] != "binary") else {
-            let whole = Field { name: "value".to_owned(), is_required: true, of: types.of(root) };
-            return match whole.of.kind {
-                Some(kind) if kind == Kind::Bytes || only["type"] != "object" => {
-                    Schema { fields: vec![whole], is_open: false, is_bare: true, types: types.all }
-                }
-                _ => open,
-            };
+        let whole = types.of(root);
+        let only = if let [only] = choices(root, root)[..] { only } else { &Value::Null };
+        let (fields, is_open, is_bare) = match (only["properties"].as_object(), whole.kind) {
+            (Some(properties), kind) if kind != Some(Kind::Bytes) => {
+                let required = only["required"].as_array().map_or(&[][..], Vec::as_slice);
+                let fields = properties.iter().map(|(name, schema)| Field {
+                    name: name.clone(),
+                    is_required: required.iter().any(|it| it == name),
+                    of: types.of(schema),
+                });
+                let is_open = matches!(only["additionalProperties"], Value::Bool(true) | Value::Object(_));
+                (fields.collect(), is_open, false)
+            }
+            (_, Some(kind)) if !only.is_null() && (kind == Kind::Bytes || only["type"] != "object") => {
+                (vec![Field { name: "value".to_owned(), is_required: true, of: whole.clone() }], false, true)
+            }
+            _ => (Vec::new(), true, false),
         };
-        let required = only["required"].as_array().map_or(&[][..], Vec::as_slice);
-        let fields = Vec::from_iter(properties.iter().map(|(name, schema)| Field {
-            name: name.clone(),
-            is_required: required.iter().any(|it| it == name),
-            of: types.of(schema),
-        }));
-        let is_open = matches!(only["additionalProperties"], Value::Bool(true) | Value::Object(_));
-        Schema { fields, is_open, is_bare: false, types: types.all }
+        Schema { fields, is_open, is_bare, whole, types: types.all }
     }
 
     /// The type of a property of `whole`, or without a name that of its items.
@@ -100,8 +102,10 @@ impl<'a> Types<'a> {
             for name in types(choice) {
                 found.takes_null |= name == "null";
                 kinds.extend((name != "null").then(|| kind_of(name, choice["format"].as_str())));
-                nested.extend(matches!(name, "object" | "array").then_some(choice));
             }
+            let has_parts =
+                ["properties", "items", "additionalProperties"].iter().any(|it| choice[it].is_object());
+            nested.extend(has_parts.then_some(choice));
         }
         found.kind = common(&kinds);
         if let [only] = nested[..] {

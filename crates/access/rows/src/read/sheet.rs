@@ -3,13 +3,13 @@
 use smr_text::words::{enumeration, quoted};
 
 use super::checked::{Collector, Entry, Object};
-use super::column::{Column, whole_float_advice};
-use super::dialect::{Cell, Signs};
+use super::column::{Cell, Column, whole_float_advice};
+use super::dialect::Signs;
 use super::exported;
 use super::header::Header;
 use super::number::{is_rounded, is_whole_float};
 use super::options::{Dialect, Error, Kind, Options, is_same_name};
-use super::records::Record;
+use super::record::Record;
 use super::scalar::Scalars;
 use super::schema::{Field, Schema};
 use super::text::Opener;

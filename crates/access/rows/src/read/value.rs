@@ -45,7 +45,7 @@ impl<'a> Values<'a> {
             Some(Kind::Text) if json::is_number(value) => {
                 self.write_cell(Kind::Text, value, out).map_err(|why| (value, why))
             }
-            stated => self.nested(value, (stated.or(of.and_then(|of| of.kind)), of), DEPTH_MAX, out),
+            stated => self.nested(value, (stated.or(of.and_then(|it| it.kind)), of), DEPTH_MAX, out),
         };
         written.map_err(|(part, why)| {
             format!(
@@ -75,8 +75,8 @@ impl<'a> Values<'a> {
         for (place, (name, part)) in fields.chain(json::items(value).map(|part| (None, part))).enumerate() {
             out.extend((place > 0).then_some(b','));
             out.extend(name.into_iter().flat_map(|name| name.bytes().chain(*b":")));
-            let of = of.and_then(|of| self.schema.part(of, name.and_then(json::text).as_deref()));
-            self.nested(part, (of.and_then(|of| of.kind), of), depth_left, out)?;
+            let of = of.and_then(|whole| self.schema.part(whole, name.and_then(json::text).as_deref()));
+            self.nested(part, (of.and_then(|it| it.kind), of), depth_left, out)?;
         }
         out.extend(value.bytes().last());
         Ok(())
