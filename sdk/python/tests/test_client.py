@@ -50,7 +50,7 @@ def gateway() -> Iterator[Gateway]:
 
 
 def reply(data: bytes, **more: object) -> Answer:
-    return 200, {"reply_base64": base64.b64encode(data).decode(), **more}
+    return 200, {"reply_base64": base64.b64encode(data).decode(), "refused": False, **more}
 
 
 def error(status: int, code: str) -> Answer:
@@ -72,7 +72,7 @@ def test_each_call_sends_its_command_with_a_new_key(gateway: Gateway) -> None:
 
 def test_a_refusal_is_raised_again(gateway: Gateway) -> None:
     with pytest.raises(Refusal, match=r"^no such slot$"):
-        gateway.answering(reply(b"error: no such slot")).call("book")
+        gateway.answering(reply(b"error: no such slot", refused=True)).call_raw(b"book")
 
 
 def test_busy_is_repeated_with_the_same_key_and_the_remaining_time(gateway: Gateway) -> None:

@@ -45,7 +45,7 @@ def run(host: Host, start: pb.Start, seed: int = 0) -> pb.Step:
 
 
 def evaluate(host: Host, expression: str, seed: int = 0) -> str:
-    return run(host, pb.Start(command=0, arguments=[expression]), seed).reply.decode()
+    return run(host, pb.Start(command=0, arguments=[expression]), seed).text
 
 
 @pytest.mark.parametrize(

@@ -73,4 +73,4 @@ def test_a_step_at_the_end_of_the_stack_fails_only_its_command(
             assert step.failure_type == "ValueError"
         else:
             assert len(step.operations) == 1
-            assert host.step(result(run, b"read")).reply == b"read"
+            assert host.step(result(run, b"read")).data == b"read"

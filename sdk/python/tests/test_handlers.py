@@ -45,7 +45,7 @@ def test_each_call_is_one_operation_in_call_order(host: Host, app: Application) 
     assert kinds(host.step(start(1))) == ["write", "lock"]
     last = host.step(result(1))
     assert kinds(last) == ["write", "write", "notify", "write", "unlock"]
-    assert last.reply == b"2"
+    assert last.text == "2"
 
 
 def test_an_abort_sends_nothing_even_if_the_handler_swallows_it(host: Host, app: Application) -> None:
@@ -145,7 +145,7 @@ def test_a_command_cannot_change_the_first_value_of_a_cell(host: Host, app: Appl
     host.serve(app)
     for run in (1, 2):
         host.step(start(run))
-        assert host.step(result(run)).reply == b"Ann"
+        assert host.step(result(run)).text == "Ann"
 
 
 def test_context_variables_do_not_reach_the_next_command(host: Host, app: Application) -> None:
@@ -155,20 +155,20 @@ def test_context_variables_do_not_reach_the_next_command(host: Host, app: Applic
         return str(decimal.getcontext().prec)
 
     host.serve(app)
-    assert [host.step(start(run)).reply for run in (1, 2)] == [b"29", b"29"]
+    assert [host.step(start(run)).text for run in (1, 2)] == ["29", "29"]
 
 
 def test_times_are_exact_and_in_utc(host: Host, app: Application) -> None:
     app.command("times")(lambda ctx: f"{ctx.now} {ctx.decided}")
     host.serve(app)
-    assert host.step(start(1)).reply == b"1970-01-01 00:00:02.001000+00:00 1970-01-01 00:00:01+00:00"
+    assert host.step(start(1)).text == "1970-01-01 00:00:02.001000+00:00 1970-01-01 00:00:01+00:00"
 
 
 def test_random_bytes_continue_across_blocks(host: Host, app: Application) -> None:
     app.command("draw")(lambda ctx: b"".join(map(ctx.random_bytes, (5, 0, 70, 21))))
     host.serve(app)
     blocks = (hashlib.sha256(bytes(32) + bytes([index]) + bytes(7)).digest() for index in range(3))
-    assert host.step(start(1)).reply == b"".join(blocks)
+    assert host.step(start(1)).data == b"".join(blocks)
 
 
 def test_a_failed_restore_is_reported_and_an_empty_snapshot_is_one(host: Host, app: Application) -> None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Literal, TypedDict
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import admissions
 import pytest
@@ -14,6 +14,7 @@ from pydantic import BaseModel, Field
 
 from smrcloud import Application, Context, Page, Refusal
 from smrcloud._generated import application_pb2 as pb
+from smrcloud._indexes import find_fields
 from smrcloud.testing import Fault, Service
 
 # The values of Zoe precede those of Ann, against the order of their keys.
@@ -115,12 +116,49 @@ def test_an_index_reaches_into_unions_and_recursive_types(app: Application, host
     events.index("by", ["kind", "at", "stay.previous.place.city"])
     host.serve(app)
     table = host.declaration.containers[-1]
-    assert host.declaration.version == 5
+    assert host.declaration.version == 6
     assert table.indexes[0].fields == ["/kind", "/at", "/stay/previous/place/city"]
     assert table.indexes[0].orders == [pb.Index.BYTES, pb.Index.TIME, pb.Index.BYTES]
     assert json.loads(table.row_schema)["$defs"]["Birth"]["properties"]["at"]["format"] == "date-time"
     with pytest.raises(RuntimeError, match="has started"):
         events.index("late", ["kind"])
+
+
+class Desk(BaseModel):
+    floor: int = 1
+    token: str = Field(default_factory=lambda: uuid4().hex)
+
+
+class Ticket(BaseModel):
+    status: str = Field("open", alias="state")
+    title: str | None = None
+    fee: int | Decimal = Decimal("1.50")
+    seal: bytes = b"\xff"
+    opened: date = date(2027, 2, 3)
+    desk: Desk = Field(default_factory=Desk)
+    spare: Desk | None = Desk(floor=2)
+    notes: dict[str, Any] = {"diet": "none"}
+
+
+@pytest.mark.parametrize(
+    ("path", "defaults"),
+    [
+        ("status", {0: '"open"'}),
+        ("title", {}),
+        ("fee", {0: '"1.50"'}),
+        ("seal", {0: '{"base64":"/w=="}'}),
+        ("opened", {0: None}),
+        ("desk.floor", {0: "1", 1: "1"}),
+        ("desk.token", {0: None, 1: None}),
+        ("spare.floor", {0: "2", 1: "1"}),
+        ("spare.token", {0: None, 1: None}),
+        ("notes.diet", {0: '"none"'}),
+        ("notes.other.kind", {}),
+    ],
+)
+def test_an_index_knows_what_is_read_from_a_row_without_its_field(path: str, defaults: object) -> None:
+    [found] = find_fields([path], Ticket, "index")
+    assert (found.defaults, found.order == pb.Index.NUMBER) == (defaults, path == "fee")
 
 
 def test_a_query_that_does_not_fit_its_index_is_explained(app: Application) -> None:
@@ -135,7 +173,7 @@ def test_a_query_that_does_not_fit_its_index_is_explained(app: Application) -> N
         index.prefix(ctx, "birth", starts_with="2027")
 
 
-def test_a_greatest_age_needs_version_5(app: Application, host: Host) -> None:
+def test_a_stream_declares_its_greatest_age(app: Application, host: Host) -> None:
     app.stream("log", age_max=timedelta(minutes=1))
     host.serve(app)
-    assert (host.declaration.version, host.declaration.containers[-1].stream.age_ms_max) == (5, 60_000)
+    assert (host.declaration.version, host.declaration.containers[-1].stream.age_ms_max) == (6, 60_000)

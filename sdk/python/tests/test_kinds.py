@@ -17,4 +17,4 @@ def test_an_application_is_atomic_unless_it_says_otherwise_or_has_a_memory(
     if has_memory:
         app.memory(bytes, len)
     host.serve(app)
-    assert (host.declaration.atomic, host.declaration.version) == (expected, 5)
+    assert (host.declaration.atomic, host.declaration.version) == (expected, 6)

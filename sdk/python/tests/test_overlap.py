@@ -19,7 +19,7 @@ def replies(host: Host, count: int) -> dict[int, bytes]:
     steps: list[pb.Step] = []
     while len(steps) < count:
         steps += host.receive().steps
-    return {step.run: step.reply for step in steps}
+    return {step.run: step.data or step.text.encode() or step.reply for step in steps}
 
 
 def test_handlers_overlap_while_they_block(host: Host, app: Application) -> None:
@@ -43,7 +43,7 @@ def test_a_blocked_handler_holds_back_no_turn_and_no_step_of_another(host: Host,
     host.serve(app)
 
     assert host.step(start(1, command=1), start(2)).run == 1
-    assert host.step(result(1, b"value")).reply == b"value"
+    assert host.step(result(1, b"value")).data == b"value"
     released.set()
     assert replies(host, 1) == {2: b"True"}
 

@@ -6,28 +6,31 @@ from typing import Any
 
 import pytest
 
-from smrcloud import InvalidProof, verify
+from smrcloud import InvalidProof, Refusal, verify
 
 CASES = json.loads((Path(__file__).parents[2] / "conformance/proofs.json").read_bytes())
 VALID = next(case for case in CASES if case["reply"] is not None)
 
 
-def verdict(case: dict[str, Any]) -> str | None:
+def verdict(case: dict[str, Any]) -> dict[str, object]:
     try:
-        return verify(case["proof"], case["service"], bytes.fromhex(case["service_key"])).hex()
+        return {"reply": verify(case["proof"], case["service"], bytes.fromhex(case["service_key"])).hex()}
+    except Refusal as refusal:
+        code = {"refusal_code": refusal.code} if refusal.code else {}
+        return {"reply": f"error: {refusal}".encode().hex(), "refused": True, **code}
     except InvalidProof:
-        return None
+        return {"reply": None}
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
 def test_a_proof_of_the_kit_gets_its_verdict(case: dict[str, Any]) -> None:
-    assert verdict(case) == case["reply"]
+    assert verdict(case) == {key: case[key] for key in case.keys() & {"reply", "refused", "refusal_code"}}
 
 
 @pytest.mark.parametrize("field", sorted(VALID["proof"].keys() - {"service", "service_key"}))
 def test_a_field_of_the_wrong_form_is_refused(field: str) -> None:
     for wrong in (None, True, -1, 1 << 64, 1.0, "é", "0", [0]):
-        assert verdict({**VALID, "proof": {**VALID["proof"], field: wrong}}) is None
+        assert verdict({**VALID, "proof": {**VALID["proof"], field: wrong}}) == {"reply": None}
 
 
 def test_the_library_leaves_the_recursion_limit_alone() -> None:

@@ -23,13 +23,13 @@ def test_many_open_runs_end_in_any_order_and_share_messages(
     assert [step.run for step in host.receive().steps] == runs
     values = [(run, b"%d" % run) for run in runs[::2] + runs[::-2]]
     host.send(pb.FromHost(turns=[result(run, value) for run, value in values]))
-    assert [(step.run, step.reply) for step in host.receive().steps] == values
+    assert [(step.run, step.data) for step in host.receive().steps] == values
 
 
 def test_commands_in_a_row_stay_on_one_thread(host: Host, app: Application) -> None:
     app.command("thread")(lambda ctx: str(threading.get_native_id()))
     host.serve(app)
-    assert len({host.step(start(run)).reply for run in range(10)}) == 1
+    assert len({host.step(start(run)).text for run in range(10)}) == 1
 
 
 @pytest.mark.parametrize("limit", ["_BATCH_AGE_MAX_S", "BATCH_BYTES_MAX"])

@@ -195,10 +195,8 @@ def test_an_exclusion_or_another_spelling_is_no_loss(annotation: object, value: 
 @pytest.mark.parametrize("annotation", [frozendict[str, Decimal], dict[str, Decimal], Mapping[str, Decimal]])
 def test_a_frozendict_is_stored_as_a_dict_is(annotation: object) -> None:
     prices = frozendict(b=Decimal("0.10"), a=Decimal(2))
-    assert codec(annotation).encode(prices) == json_codec(exact_numbers=True).encode(
-        frozendict(sorted(prices.items()))
-    )
-    assert codec(annotation).encode(prices) == b'{"a":2,"b":0.10}'
+    assert json_codec(exact_numbers=True).encode(prices) == b'{"b":0.10,"a":2}'
+    assert codec(annotation).encode(prices) == b'{"a":"2","b":"0.10"}'
 
 
 @pytest.mark.parametrize(("annotation", "value"), [(Box[float], Box(it=float("nan"))), (None, {"it": {1}})])

@@ -35,7 +35,7 @@ def test_a_queued_patient_gets_a_cancelled_slot_after_a_restore() -> None:
         assert clinic.call("list") == "mon 9 Grey Zoë\n"
 
 
-def test_a_test_chooses_client_time_and_bytes(stub: Service) -> None:
+def test_a_test_chooses_client_time_and_bytes_and_sees_refusals(stub: Service) -> None:
     caller = str(stub.call("context")).split()[-1]
     stub.as_client(7)
     assert caller not in str(stub.call("context"))
@@ -43,6 +43,11 @@ def test_a_test_chooses_client_time_and_bytes(stub: Service) -> None:
     stub.pass_time(timedelta(seconds=2))
     assert stub.woken() == [Outcome("late")]
     assert stub.woken() == []
+    assert str(stub.call_raw(b"\x00\xff")).encode(errors="surrogateescape") == b"\xff\x00"
+    assert stub.command("echo", {"word": ["error: no"]}) == "error: no"
+    with pytest.raises(Refusal, match=r"^no$") as raised:
+        stub.command("refuse", {"text": "no", "code": "sold_out"})
+    assert raised.value.code == "sold_out"
 
 
 def test_faults_and_differences_are_raised(stub: Service) -> None:

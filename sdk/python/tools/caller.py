@@ -19,7 +19,7 @@ def call(url: str, deadline_ms: str, size: str, form: str = "words", token: str 
         key = "own" if form == "keyed" else None
         return client.call("put", value, deadline=deadline, idempotency_key=key)
     except Refusal as refusal:
-        return f"refused: {refusal}"
+        return f"refused: {refusal}" + (f" ({refusal.code})" if refusal.code else "")
     except Unknown:
         return "unknown"
     except CallError as error:

@@ -6,7 +6,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any
+from typing import Annotated, Any
+
+from pydantic import Field
 
 from smrcloud import Application, Context, Page, Refusal
 
@@ -23,6 +25,13 @@ class Visit:
     at: datetime
 
 
+@dataclass
+class Parcel:
+    weight: Annotated[int, Field(exclude_if=lambda weight: weight == 0)] = 0
+    price: Decimal | None = None
+    label: bytes = b""
+
+
 app = Application("stub", atomic=True)
 orders = app.table("orders", Order)
 by_customer = orders.index("by_customer", ["customer", "number"])
@@ -31,7 +40,10 @@ documents = app.table("documents", exact_numbers=True)
 by_value = documents.index("by_value", ["in.a/b"])
 visits = app.table("visits", Visit)
 by_time = visits.index("by_time", ["at"])
-app.stream("log", str, age_max=timedelta(days=1))
+parcels = app.table("parcels", Parcel)
+by_weight = parcels.index("by_weight", ["weight", "price"])
+by_label = parcels.index("by_label", ["label"])
+app.stream("log", str, readable=True, drops_unacknowledged=True, age_max=timedelta(days=1))
 
 parse = partial(json.loads, parse_float=Decimal)
 
@@ -141,3 +153,35 @@ def visit(ctx: Context, key: str, at: datetime) -> None:
 @app.command(reads_only=True)
 def during(ctx: Context, start: datetime, end: datetime) -> list[str]:
     return keys_of(by_time.range(ctx, start=start, end=end))
+
+
+@app.command
+def parcel(ctx: Context, key: str, weight: int, label: bytes, price: Decimal | None = None) -> None:
+    parcels.put(ctx, key, Parcel(weight, price, label))
+
+
+@app.command
+def forward(ctx: Context, key: str, other: str) -> None:
+    found = parcels.get(ctx, key) or Parcel()
+    ctx.spawn("parcel", other, found.weight, found.label, found.price)
+
+
+@app.command(reads_only=True)
+def label(ctx: Context, key: str) -> bytes:
+    return (parcels.get(ctx, key) or Parcel()).label
+
+
+@app.command(reads_only=True)
+def price(ctx: Context, key: str) -> Decimal | None:
+    return (parcels.get(ctx, key) or Parcel()).price
+
+
+@app.command(reads_only=True)
+def weighing(ctx: Context, weight: int) -> list[list[str]]:
+    pages = by_weight.get(ctx, weight), by_weight.get(ctx, weight, None), by_weight.range(ctx, weight)
+    return list(map(keys_of, pages))
+
+
+@app.command(reads_only=True)
+def labelled(ctx: Context, label: bytes) -> list[str]:
+    return keys_of(by_label.get(ctx, label))

@@ -1,6 +1,6 @@
 """The stub of sdk/conformance/README.md, with the argument `sequence`."""
 
-from smrcloud import Application, Context
+from smrcloud import Application, Context, Refusal
 
 app = Application("stub", atomic=True)
 ids = app.sequence("ids")
@@ -13,5 +13,5 @@ def draw(ctx: Context) -> str:
 
 
 @app.command("waste")
-def waste(ctx: Context) -> str:
-    return f"error: {ids.next(ctx)}"
+def waste(ctx: Context) -> None:
+    raise Refusal(ids.next(ctx))

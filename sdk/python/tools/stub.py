@@ -219,9 +219,9 @@ def below(ctx: Context, bound: str, times: str) -> str:
     return str([ctx.random_below(int(bound)) for _ in range(int(times))][-1])
 
 
-@app.command("refuse TEXT")
-def refuse(ctx: Context, text: str) -> None:
-    raise Refusal(text)
+@app.command("refuse TEXT [CODE]")
+def refuse(ctx: Context, text: str, code: str | None = None) -> None:
+    raise Refusal(text, code=code)
 
 
 @app.command("fail KEY")

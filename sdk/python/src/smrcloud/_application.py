@@ -87,6 +87,7 @@ class Application:
         *,
         readable: bool = False,
         until_acknowledged: bool = False,
+        drops_unacknowledged: bool = False,
         bytes_max: int | None = None,
         age_max: timedelta | None = None,
         allow: Allow | None = None,
@@ -99,6 +100,7 @@ class Application:
         *,
         readable: bool = False,
         until_acknowledged: bool = False,
+        drops_unacknowledged: bool = False,
         bytes_max: int | None = None,
         age_max: timedelta | None = None,
         allow: Allow | None = None,
@@ -111,6 +113,7 @@ class Application:
         *,
         readable: bool = False,
         until_acknowledged: bool = False,
+        drops_unacknowledged: bool = False,
         bytes_max: int | None = None,
         age_max: timedelta | None = None,
         allow: Allow | None = None,
@@ -118,9 +121,9 @@ class Application:
     ) -> Stream[Any]:
         """Events of an atomic application, with values as in `table`. Clients get them only if `readable`.
 
-        Beyond `bytes_max`, which is 16 MiB by default, or `age_max`, the oldest events are dropped. With
-        `until_acknowledged`, an event stays until there is a consumer and all consumers have acknowledged it.
-        `allow` is as for `command`, and makes the stream readable.
+        Beyond `bytes_max`, which is 16 MiB by default, or `age_max`, the oldest events are dropped. An event
+        that a consumer has not acknowledged stays, unless `drops_unacknowledged`. With `until_acknowledged`,
+        it also stays until there is a consumer. `allow` is as for `command`, and makes the stream readable.
         """
         place = f"stream `{name}`"
         # Clients read events, so these get no unknown fields of a row.
@@ -128,6 +131,7 @@ class Application:
         options = pb.Stream(
             readable=readable,
             until_acknowledged=until_acknowledged,
+            drops_unacknowledged=drops_unacknowledged,
             bytes_max=bytes_max,
             age_ms_max=None if age_max is None else milliseconds(age_max),
             allow=declare_allow(allow, place),

@@ -29,7 +29,7 @@ class Command:
         self.arguments: list[_Argument] = []
         self.result: JsonType | None = None
         self._handler = handler
-        self._is_decorated = hasattr(handler, "__wrapped__")
+        self.is_decorated = hasattr(handler, "__wrapped__")
         self._annotations = Annotations(handler, scope)
         self._parameters = self._annotations.parameters
         self._has_usage = bool(declared.usage)
@@ -46,7 +46,7 @@ class Command:
         result = self._annotations.resolve(self._annotations.result)
         named = {f"parameter `{each.name}`": types[each.name] for _, each in bound} | {"its result": result}
         # A decorator may supply parameters, so the words need not be those of the signature.
-        is_supplied = self._is_decorated and self._mismatch(bound) is not None
+        is_supplied = self.is_decorated and self._mismatch(bound) is not None
         used = [each for _, each in bound] + [each for each in self._parameters if not _is_optional(each)]
         has_types = not is_supplied and not all(accepts_text(types[each.name]) for each in used)
         self._check_resolved(named, is_strict=has_types or not self._has_usage)
@@ -84,11 +84,6 @@ class Command:
         for argument, value in zip(self.arguments + repeated, values, strict=False):
             if has_objects(value):
                 refuse(argument.changes(value), argument.type.place)
-
-    @property
-    def refuses_by_text(self) -> bool:
-        """Whether the handler replies with text, so that one with `error: ` is a refusal."""
-        return self._has_usage and (self.result is None or self._is_decorated)
 
     @property
     def _place(self) -> str:
@@ -130,7 +125,7 @@ class Command:
             self.result = JsonType(annotation, f"{self._place}, its result")
         except TypeError:
             # A decorator may write the result as text.
-            if not self._is_decorated or self.arguments or not self._has_usage:
+            if not self.is_decorated or self.arguments or not self._has_usage:
                 raise
 
     def _argument(self, word: str, parameter: Parameter, annotation: object) -> _Argument:

@@ -37,8 +37,8 @@ class Table[T]:
     def index(self, name: str, fields: abc.Sequence[str], *, unique: bool = False) -> Index[T]:
         """Declares an index over fields such as `["name", "address.city"]`, in an atomic application.
 
-        A row in which one of them is missing or None is not in the index. With `unique`, a command is refused
-        if two rows agree in all these fields at its end.
+        A missing field counts as its default, or else as None. With `unique`, a command is refused if two
+        rows agree in all these fields at its end, and none of them is None.
         """
         table = self._editable().containers[self._index]
         found = find_fields(fields, self._value_type, f"index `{name}` of `{table.name}`")
@@ -47,6 +47,11 @@ class Table[T]:
             fields=[field.pointer for field in found],
             unique=unique,
             orders=[field.order for field in found],
+            defaults=[
+                pb.Default(field=position, depth=depth, value=value)
+                for position, field in enumerate(found)
+                for depth, value in field.defaults.items()
+            ],
         )
         return Index(name, len(table.indexes) - 1, found, self._pager)
 

@@ -1,7 +1,6 @@
 """Calls the application's functions, and turns their results and exceptions into messages."""
 
 import contextvars
-import json
 import re
 import traceback
 from collections.abc import Callable, Sequence
@@ -73,7 +72,7 @@ class Handlers:
             assert self.fallback is not None, "the host called a fallback that is not declared"
             return _reply(self.fallback(ctx, start.raw))
         except Refusal as refusal:
-            return _reply(f"{REFUSAL_PREFIX}{refusal}")
+            return pb.Step(reply=f"{REFUSAL_PREFIX}{refusal}".encode(), refusal_code=refusal.code)
 
     def _read_sample(self, sample: pb.Sample) -> pb.Step:
         codec = self.codecs.get(sample.container, BYTES)
@@ -108,16 +107,13 @@ class Handlers:
 
 
 def _outcome(command: Command, value: object) -> pb.Step:
-    looks_refused = isinstance(value, str) and value.startswith(REFUSAL_PREFIX)
-    if looks_refused and command.refuses_by_text:
-        return _reply(value)
     if command.result is None:
-        return pb.Step(result=json.dumps(value)) if looks_refused else _reply(value)
+        return _reply(value)
     try:
         return pb.Step(result=command.result.write_result(value))
     except ValueError:
-        # Text stays a reply: a decorator may have written the annotated result as text.
-        if isinstance(value, str | bytes):
+        # A decorator may have written the annotated result as text.
+        if command.is_decorated and isinstance(value, str | bytes):
             return _reply(value)
         raise
 
@@ -126,9 +122,9 @@ def _reply(reply: object) -> pb.Step:
     if reply is None:
         return pb.Step(reply=b"ok")
     if isinstance(reply, str):
-        return pb.Step(reply=reply.encode())
+        return pb.Step(text=reply)
     if isinstance(reply, bytes | bytearray):
-        return pb.Step(reply=bytes(reply))
+        return pb.Step(data=bytes(reply))
     raise TypeError(
         f"a handler must return str, bytes or None, not {type(reply).__name__}, "
         "unless its result is annotated with that type"

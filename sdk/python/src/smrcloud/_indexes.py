@@ -1,6 +1,6 @@
 """Finds rows by fields of their values. The host maintains the entries."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from ._codec import write_exactly
@@ -10,6 +10,9 @@ from ._pages import Page, Pager, Row
 lazy from ._typed_fields import find_field
 lazy from ._types import JsonType
 
+# Only null precedes it.
+_LEAST = "false"
+
 
 @dataclass(frozen=True)
 class IndexedField:
@@ -18,6 +21,8 @@ class IndexedField:
     order: pb.Index.Order = pb.Index.BYTES
     encode: Callable[[object], str] = write_exactly
     encode_bound: Callable[[object], str] = write_exactly
+    # The JSON that is read from a row with only so many of the keys, or None if it may vary.
+    defaults: Mapping[int, str | None] = frozendict()
 
     @property
     def pointer(self) -> str:
@@ -27,9 +32,9 @@ class IndexedField:
 class Index[T]:
     """The rows of a table, sorted by some of their fields and then by key. Made by `Table.index`.
 
-    A query names the `values` of the first fields, and sees the earlier writes of its command. With
-    `backwards`, the last row comes first. With `limit`, a page has a `cursor` if more rows follow. The
-    command is refused if it passes the cursor of another query, or a limit below 1.
+    A query names the `values` of the first fields, which may be None, and sees the earlier writes of its
+    command. With `backwards`, the last row comes first. With `limit`, a page has a `cursor` if more rows
+    follow. The command is refused if it passes the cursor of another query, or a limit below 1.
     """
 
     def __init__(self, name: str, position: int, fields: Sequence[IndexedField], pager: Pager[T]) -> None:
@@ -80,10 +85,12 @@ class Index[T]:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> Page[T]:
-        """The rows with these values whose next field lies from `start` (included) to `end` (excluded)."""
+        """The rows with these values whose next field lies from `start` (included) to `end` (excluded).
+
+        A bound of None is no bound. The rows whose next field is None are in no range.
+        """
         field, rows = self._field_after(values), self._equal_to(values)
-        if start is not None:
-            rows.start = field.encode_bound(start)
+        rows.start = _LEAST if start is None else field.encode_bound(start)
         if end is not None:
             rows.end = field.encode_bound(end)
         return self._pager.read(ctx, pb.Query(index=rows, reverse=backwards, cursor=cursor), limit)

@@ -16,7 +16,7 @@ from ._sharing import Verbs, find_obstacle, log
 from ._stream import Stream
 from ._window import Window
 
-PROTOCOL_VERSION = 5
+PROTOCOL_VERSION = 6
 
 # A host without one of them may replay a log whose commands gave other results.
 _RULES = {"deterministic", "strict", "keep-fields"}

@@ -5,7 +5,7 @@ import hashlib
 from collections.abc import Mapping
 
 from ._bls import is_signed
-from ._errors import InvalidProof
+from ._errors import REFUSAL_PREFIX, InvalidProof, Refusal
 
 _DIGEST_BYTES = 32
 _CLIENT_BYTES = 32
@@ -17,12 +17,16 @@ _LEAF = b"\x00"
 _INNER_NODE = b"\x01"
 _ANSWER = b"\x00"
 
+# It precedes a result that would otherwise look like a refusal, or like a result with this mark.
+_RESULT_MARK = b"\xffresult\xff"
+_BEFORE_CODE = b"\xff"
+
 # Under this key, the signature at infinity fits every message.
 _KEY_AT_INFINITY = b"\xc0" + bytes(_KEY_BYTES - 1)
 
 
 def verify(proof: Mapping[str, object], service: bytes | str, service_key: bytes | str) -> bytes:
-    """Returns the reply that the service signed, or raises `InvalidProof`.
+    """Returns the result that the service signed. Raises `Refusal` if it signed one, or else `InvalidProof`.
 
     `service` and `service_key` are bytes or hexadecimal digits. Take them from the service's descriptor,
     never from the proof. A proof names its command by `client`, `session` and `number`, not by its words.
@@ -47,7 +51,7 @@ def verify(proof: Mapping[str, object], service: bytes | str, service_key: bytes
     statement = _sha256(b"SMRCLOUD-REPLY-V1", service, slot, root, count.to_bytes(4, "little"))
     if not is_signed(key=service_key, message=statement, signature=signature):
         raise InvalidProof("the signature is not the service's over this reply")
-    return _answer(outcome)
+    return _result(_answer(outcome))
 
 
 def _root(leaf: bytes, siblings: list[bytes], *, index: int, count: int) -> bytes:
@@ -73,6 +77,13 @@ def _answer(outcome: bytes) -> bytes:
     if header != _ANSWER + len(answer).to_bytes(4, "little"):
         raise InvalidProof("the signed outcome is not an answer of the application")
     return answer
+
+
+def _result(answer: bytes) -> bytes:
+    if not answer.startswith(REFUSAL_PREFIX.encode()):
+        return answer.removeprefix(_RESULT_MARK)
+    reason, _, code = answer.removeprefix(REFUSAL_PREFIX.encode()).partition(_BEFORE_CODE)
+    raise Refusal(reason.decode(errors="replace"), code=code.decode() or None)
 
 
 def _siblings(proof: Mapping[str, object]) -> list[bytes]:

@@ -16,7 +16,7 @@ from ._unknown_fields import Addition, additions, has_read_unknown, may_have_unk
 class StoredType:
     def __init__(self, kind: JsonType, *, keeps_fields: bool) -> None:
         self._type = kind
-        self._validate = kind.adapter.validator.validate_json
+        self._validate = kind.validator.validate_json
         self._reads_plainly = bool(kind.direct and kind.direct.reads_plainly)
         # Only a float can round a number.
         self._may_round = bool(kind.direct and kind.direct.has_float)

@@ -1,61 +1,77 @@
 """Finds an indexed field in the type of a row, and encodes the values of a query as that field is stored."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import timedelta
+from decimal import Decimal
 from typing import Any
 
-from pydantic_core import SchemaSerializer, SchemaValidator, ValidationError, core_schema
+from pydantic_core import SchemaValidator, ValidationError, core_schema
 
 from ._agreed import branch
 from ._codec import write_exactly
+from ._defaults import VARIES, Step, default_at
 from ._digit_dates import QUOTED_NUMBER, REASON
+from ._forms import serializer_of, validator_of
 from ._generated import application_pb2 as pb
 from ._indexes import IndexedField
 from ._shapes import DICT_SCHEMAS, Field, Record, Schema, Shape, without_root
 from ._types import JsonType, plain_by, written_schema
-from ._values import write_value
 
 _NUMBERS = ("int", "decimal", "float")
-_SCALARS = (*_NUMBERS, "str", "bool", "date", "time", "datetime", "uuid")
+_SCALARS = (*_NUMBERS, "str", "bytes", "bool", "date", "time", "datetime", "uuid")
 _SAMPLE_TIME = re.compile(r'"2027-02-\d\d[T ][\d:.]+(Z|[+-]\d\d:\d\d)?"')
 _SAMPLE_NUMBER = re.compile(r'"1234(\.0+)?"')
 
 
 def find_field(row: JsonType, path: str) -> IndexedField:
     """Each step of the path is the name of a field, its alias, or a key of a dictionary."""
-    place, shape, steps = f"{row.place}, field `{path}`", row.shape, path.split(".")
-    keys: list[str] = []
+    place, shape = f"{row.place}, field `{path}`", row.shape
+    steps: list[Step] = []
     config: Schema = {}
-    for step in steps:
-        if found := _fields_named(step, shape, place):
-            keys.append(found[0][1].key)
+    for name in path.split("."):
+        found = _fields_named(name, shape, place)
+        steps.append(Step(name, shape, [field for _, field in found]))
+        if found:
             config, schemas = found[0][0].config, [field.schema for _, field in found]
         elif shape.declares(*DICT_SCHEMAS, "any"):
-            keys.append(step)
             schemas = [each["values_schema"] for each in shape.schemas if "values_schema" in each]
-            if not schemas:
-                return IndexedField([*keys, *steps[len(keys) :]], pb.Index.BYTES, write_value, write_value)
+            schemas = schemas or [core_schema.any_schema()]
         else:
             names = dict.fromkeys(f"`{name}`" for record in shape.records for name in record.fields)
-            raise TypeError(f"{place}: the type has no field `{step}`; it has {', '.join(names) or 'none'}")
+            raise TypeError(f"{place}: the type has no field `{name}`; it has {', '.join(names) or 'none'}")
         shape = shape.of_parts(schemas)
-    holder = _holder(steps[-1], schemas, config, row)
-    _check_sortable(written_schema(holder), steps[-1], place)
-    encoder = _Encoder(steps[-1], holder, shape, config, place)
+    holder = _holder(name, schemas, config, row)
+    _check_sortable(written_schema(holder), name, place)
+    encoder = _Encoder(name, holder, shape, config, place)
     if shape.declares("timedelta") and encoder.bound(timedelta()).startswith('"P'):
         raise TypeError(f"{place}: a timedelta is stored as text, where PT10S precedes PT9S; store a number")
-    return IndexedField(keys, _order(shape, encoder), encoder.value, encoder.bound)
+    keys = [step.fields[0].key if step.fields else step.name for step in steps]
+    is_validated = config.get("validate_default") or any(each.get("validate_default") for each in schemas)
+    defaults = _defaults(steps, encoder.value if is_validated else encoder.bound)
+    return IndexedField(keys, _order(shape, encoder), encoder.value, encoder.bound, defaults)
+
+
+def _defaults(steps: list[Step], encode: Callable[[object], str]) -> dict[int, str | None]:
+    defaults: dict[int, str | None] = {}
+    for depth in range(len(steps)):
+        if (value := default_at(steps[depth:])) is not None:
+            defaults[depth] = None
+            # pydantic does not check that a default has the type of its field.
+            with suppress(TypeError):
+                defaults[depth] = None if value is VARIES else encode(value)
+    return defaults
 
 
 class _Encoder:
     def __init__(self, name: str, holder: Any, shape: Shape, config: Any, place: str) -> None:
         self._name = name
         self._place = place
-        self._validator = SchemaValidator(holder, config)
-        self._serializer = SchemaSerializer(holder, config)
+        self._validator = validator_of(holder, config)
+        self._serializer = serializer_of(holder, config)
         self._converter = _converter(shape)
+        self._has_decimals = shape.declares("decimal")
         self._is_date = set(_kinds(shape)) <= {"date", "datetime"}
 
     def value(self, given: object) -> str:
@@ -82,8 +98,9 @@ class _Encoder:
             raise TypeError(f"{self._place}: {REASON}")
 
     def _write(self, value: object) -> str:
-        if value is None:
-            return "null"
+        # Only a field of decimals has them as text.
+        if value is None or (isinstance(value, Decimal) and not self._has_decimals):
+            return write_exactly(value)
         return write_exactly(plain_by(self._serializer, {self._name: value})[self._name])
 
 
@@ -127,7 +144,8 @@ def _order(shape: Shape, encoder: _Encoder) -> pb.Index.Order:
     with suppress(Exception):
         if kinds - {"date"} == {"datetime"} and _SAMPLE_TIME.fullmatch(encoder.bound("2027-02-20T09:30:00Z")):
             return pb.Index.TIME
-        if kinds.issubset(_NUMBERS) and _SAMPLE_NUMBER.fullmatch(encoder.bound(1234)):
+        number = Decimal(1234) if "decimal" in kinds else 1234
+        if kinds.issubset(_NUMBERS) and _SAMPLE_NUMBER.fullmatch(encoder.bound(number)):
             return pb.Index.NUMBER
     return pb.Index.BYTES
 
@@ -138,7 +156,7 @@ def _kinds(shape: Shape) -> list[str]:
 
 def _check_sortable(holder: Schema, name: str, place: str) -> None:
     forms = _forms(holder["properties"].get(name, {}), holder.get("$defs", {}))
-    if all(form.get("type") in ("array", "object", "null") for form in forms):
+    if all(form.get("type") in ("array", "object", "null") and "format" not in form for form in forms):
         raise TypeError(f"{place} is not stored as text, a number or a boolean")
 
 

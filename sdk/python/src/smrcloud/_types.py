@@ -1,26 +1,26 @@
 """JSON and JSON Schemas for annotated types, by pydantic. Only a program that uses types imports this.
 
-It departs from pydantic where replicas need it. A `Decimal` is a JSON number with all its digits, as in the
-other SDKs, and a set is written in sorted order.
+It departs from pydantic where replicas need it. Bytes and decimals have the forms of `_forms.py`, and a set
+is written in sorted order.
 """
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from decimal import Decimal
 from typing import Any
 
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, JsonSchemaValue
-from pydantic_core import SchemaSerializer, core_schema
+from pydantic_core import SchemaSerializer, core_schema, to_jsonable_python
 
 from ._agreed import branch
 from ._codec import float_holds, write_exactly
 from ._digit_dates import QUOTED_NUMBER, REASON, digit_dates
 from ._direct import DirectForm
 from ._errors import Refusal
-from ._shapes import DICTS, Shape
+from ._forms import exact, has_own_form, serializer_of, validator_of
+from ._shapes import DICTS, Schema, Shape
 
 _STRING_OR_NUMBER = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*')
 _AS_ZEROS = bytes.maketrans(b"123456789.E", b"0000000000e")
@@ -43,12 +43,16 @@ class JsonType:
         self.place = place
         self.shape = Shape.of(self.adapter.core_schema)
         self.direct = DirectForm.of(self.adapter.core_schema)
+        self.validator, self._serializer = self.adapter.validator, self.adapter.serializer
+        if exact(whole := self.adapter.core_schema) != whole:
+            config = _config_of(whole)
+            self.validator, self._serializer = validator_of(whole, config), serializer_of(whole, config)
 
     def read(self, text: str) -> Any:
         # pydantic reads a fraction as a float first, unless it is in quotes.
         if self._has_decimal and may_have_long_number(text.encode(errors="replace")):
             text = _STRING_OR_NUMBER.sub(lambda token: _quote_if_inexact(token[0]), text)
-        return self.adapter.validator.validate_json(text)
+        return self.validator.validate_json(text)
 
     def read_argument(self, name: str, value: object) -> Any:
         """Refuses a value that has not this type, in the words of the host."""
@@ -83,17 +87,17 @@ class JsonType:
         return paths
 
     def write_result(self, value: object) -> str:
-        valid = self.adapter.validator.validate_python(value)
-        return (self.direct and self.direct.write(valid)) or write_exactly(_plain(self.adapter, valid))
+        valid = self.validator.validate_python(value)
+        return (self.direct and self.direct.write(valid)) or write_exactly(_plain(self._serializer, valid))
 
     def row_schema(self) -> str | None:
         """For `smrcloud import`, which also works without it. Hooks of the type may raise anything."""
         with suppress(Exception):
-            return json.dumps(_Schemas().generate(self.adapter.core_schema), allow_nan=False)
+            return json.dumps(_RowSchemas().generate(self.adapter.core_schema), allow_nan=False)
         return None
 
     def stored_form(self, value: object) -> Any:
-        return _plain(self.adapter, value, round_trip=True)
+        return plain_by(self._serializer, value)
 
     def read_exactly(self, text: str) -> Any:
         """Raises if that would round a number."""
@@ -101,7 +105,7 @@ class JsonType:
         if not may_have_long_number(text.encode(errors="replace")):
             return value
         if inexact := [token for token in _STRING_OR_NUMBER.findall(text) if _is_inexact(token)]:
-            changed = set(_floats_and_texts(self.stored_form(value)))
+            changed = set(_floats_and_texts(self._serializer.to_python(value, warnings=False)))
             if any(float(token) in changed or ("." in token and token in changed) for token in inexact):
                 raise ValueError("a stored number has more digits than a float holds; declare it as Decimal")
         return value
@@ -119,9 +123,8 @@ def plain(value: object) -> Any:
 
 
 def plain_by(serializer: SchemaSerializer, value: object) -> Any:
-    """As `JsonType.stored_form`, for a part of a type."""
-    options: dict[str, Any] = {"round_trip": True, "warnings": False}
-    return _merge(serializer.to_python(value, mode="json", **options), serializer.to_python(value, **options))
+    """The stored form of a type, or of a part of it."""
+    return _plain(serializer, value, round_trip=True)
 
 
 def written_schema(schema: core_schema.CoreSchema) -> JsonSchemaValue:
@@ -130,7 +133,7 @@ def written_schema(schema: core_schema.CoreSchema) -> JsonSchemaValue:
 
 def key_text(key: object) -> str:
     """The key of a dictionary as JSON has it."""
-    return key if type(key) is str else next(iter(_ANY.dump_python({key: None}, mode="json", fallback=str)))
+    return key if type(key) is str else next(iter(to_jsonable_python({key: None}, fallback=str)))
 
 
 def schemas_of(
@@ -146,7 +149,7 @@ def schemas_of(
     return {each: schema for (each, _), schema in schemas.items()}, shared.get("$defs", {})
 
 
-_ANY: TypeAdapter[Any] = TypeAdapter(Any)
+_ANY = serializer_of(core_schema.any_schema())
 
 
 class _Schemas(GenerateJsonSchema):
@@ -159,7 +162,15 @@ class _Schemas(GenerateJsonSchema):
 
     def datetime_schema(self, schema: core_schema.DatetimeSchema) -> JsonSchemaValue:
         self.has_date = True
-        return super().datetime_schema(schema)
+        local = {"format": "local-date-time"} if schema.get("tz_constraint") == "naive" else {}
+        return super().datetime_schema(schema) | local
+
+    def bytes_schema(self, schema: core_schema.BytesSchema) -> JsonSchemaValue:
+        if has_own_form(schema):
+            return {"type": "string"}
+        properties = {"base64": {"type": "string", "contentEncoding": "base64"}}
+        written = {"type": "object", "format": "binary", "properties": properties, "required": ["base64"]}
+        return self._or_read(written | {"additionalProperties": False}, {"type": "string"})
 
     def decimal_schema(self, schema: core_schema.DecimalSchema) -> JsonSchemaValue:
         self.has_decimal = True
@@ -167,7 +178,7 @@ class _Schemas(GenerateJsonSchema):
         bounds = {key: float(given[key]) for key in ("ge", "gt", "le", "lt") if key in given}
         number = self.float_schema(core_schema.float_schema())
         self.update_with_validations(number, bounds, self.ValidationsMapping.numeric)  # type: ignore[arg-type]
-        return number
+        return self._or_read({"type": "string", "format": "decimal"}, number)
 
     def set_schema(self, schema: core_schema.SetSchema) -> JsonSchemaValue:
         return self._sortable(super().set_schema(schema))
@@ -176,11 +187,14 @@ class _Schemas(GenerateJsonSchema):
         return self._sortable(super().frozenset_schema(schema))
 
     def encode_default(self, dft: Any) -> Any:
-        return json.loads(write_exactly(_merge(super().encode_default(dft), dft)))
+        return json.loads(write_exactly(plain(dft)))
 
     def field_title_should_be_set(self, schema: object) -> bool:
         """A title would only repeat the name of its field."""
         return False
+
+    def _or_read(self, written: JsonSchemaValue, other: JsonSchemaValue) -> JsonSchemaValue:
+        return {"anyOf": [written, other]} if self.mode == "validation" else written
 
     def _sortable(self, schema: JsonSchemaValue) -> JsonSchemaValue:
         if self.resolve_ref_schema(schema.get("items", {})).get("type") == "object":
@@ -188,17 +202,32 @@ class _Schemas(GenerateJsonSchema):
         return schema
 
 
-def _plain(adapter: TypeAdapter[Any], value: object, *, round_trip: bool = False) -> Any:
+class _RowSchemas(_Schemas):
+    """An import writes each value in one form, which it knows by its `format`."""
+
+    def generate_inner(self, schema: Any) -> JsonSchemaValue:
+        found = super().generate_inner(schema)
+        # As of pydantic's `Base64Bytes`.
+        return {"type": "string", "format": "byte"} if found.get("format") == "base64" else found
+
+    def _or_read(self, written: JsonSchemaValue, other: JsonSchemaValue) -> JsonSchemaValue:
+        return written
+
+
+def _config_of(schema: Schema) -> Any:
+    """That of the outermost record, which has settings such as `hide_input_in_errors`."""
+    return schema.get("config") or (_config_of(schema["schema"]) if "schema" in schema else None)
+
+
+def _plain(serializer: SchemaSerializer, value: object, *, round_trip: bool = False) -> Any:
     options: dict[str, Any] = {"by_alias": True, "round_trip": round_trip, "warnings": False}
-    return _merge(adapter.dump_python(value, mode="json", **options), adapter.dump_python(value, **options))
+    return _merge(serializer.to_python(value, mode="json", **options), serializer.to_python(value, **options))
 
 
 def _merge(converted: Any, original: Any) -> Any:
-    """Takes from `original` all that pydantic's JSON has lost: decimals, NaN, and which lists were sets."""
+    """Takes from `original` all that pydantic's JSON has lost: NaN, and which lists were sets."""
     if converted is original and type(original) in (str, int, bool):
         return converted
-    if isinstance(original, Decimal) and converted == str(original):
-        return original
     if isinstance(original, float) and converted is None:
         return original
     if isinstance(converted, list):
@@ -224,8 +253,8 @@ def _quote_if_inexact(token: str) -> str:
 def _floats_and_texts(value: object) -> Iterator[float | str]:
     if isinstance(value, float | str):
         yield value
-    elif isinstance(value, list | dict):
-        for item in value.values() if isinstance(value, dict) else value:
+    elif isinstance(value, Collection) and not isinstance(value, bytes):
+        for item in value.values() if isinstance(value, DICTS) else value:
             yield from _floats_and_texts(item)
 
 

@@ -34,13 +34,6 @@ def words_of(values: Sequence[object]) -> tuple[list[str], list[int]]:
     given = list(values)
     while given and given[-1] is None:
         given.pop()
-    parts = [_text_or_plain(value) for value in given]
+    parts = [value if isinstance(value, str) else plain(value) for value in given]
     words = [value if isinstance(value, str) else write_exactly(value) for value in parts]
     return words, [index for index, value in enumerate(parts) if not isinstance(value, str)]
-
-
-def _text_or_plain(value: object) -> Any:
-    # The protocol's messages have always taken bytes in UTF-8 for text.
-    if isinstance(value, bytes):
-        return value.decode()
-    return value if isinstance(value, str) else plain(value)

@@ -119,23 +119,22 @@ class Client:
         return read_value(text, result)
 
     def call(self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None) -> str:
-        """Returns the reply, which must be UTF-8. Raises `Refusal` if it begins with `error: `."""
-        reply = self._call(_call_of({"words": words}), _reply_of, deadline, idempotency_key).decode()
-        if reply.startswith(REFUSAL_PREFIX):
-            raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
-        return reply
+        """Returns the result, which must be UTF-8. Raises `Refusal` if the command is refused."""
+        return _result_of(
+            self._call(_call_of({"words": words}), _reply_of, deadline, idempotency_key)
+        ).decode()
 
     def call_raw(
         self, command: bytes, *, deadline: timedelta | None = None, idempotency_key: str | None = None
     ) -> bytes:
-        """Returns the bytes of the reply, also those of a refusal."""
+        """As `call`, with the bytes of the command and of its result."""
         request = _call_of({"command_base64": base64.b64encode(command).decode()})
-        return self._call(request, _reply_of, deadline, idempotency_key)
+        return _result_of(self._call(request, _reply_of, deadline, idempotency_key))
 
     def call_with_proof(
         self, *words: str, deadline: timedelta | None = None, idempotency_key: str | None = None
     ) -> dict[str, Any]:
-        """Returns the proof of the reply. `smrcloud.verify` checks it, and takes the reply out of it."""
+        """Returns the proof of the reply. `smrcloud.verify` checks it, and takes the result out of it."""
         return self._call(_call_of({"words": words, "proof": True}), _proof_of, deadline, idempotency_key)
 
     @overload
@@ -256,15 +255,28 @@ def _interpret[T](response: _Response, read: Callable[[bytes], T], key: str, rec
             return value
         answer = json.loads(response.body)
         code, message = str(answer["code"]), str(answer["error"])
+        refusal = Refusal(message, code=answer.get("refusal_code"))
     except (ValueError, KeyError, TypeError) as error:
         message = f"the answer with status {response.status} is not a gateway's, and the command may have run"
         raise Unknown(message, "unknown", key) from error
     receipts.extend(response.receipts)
-    raise Refusal(message) if code == "refused" else error_type(code)(message, code, key)
+    raise refusal if code == "refused" else error_type(code)(message, code, key)
 
 
-def _reply_of(body: bytes) -> bytes:
-    return base64.b64decode(json.loads(body)["reply_base64"], validate=True)
+def _reply_of(body: bytes) -> bytes | Refusal:
+    answer = json.loads(body)
+    reply = base64.b64decode(answer["reply_base64"], validate=True)
+    if not answer["refused"]:
+        return reply
+    return Refusal(
+        reply.decode(errors="replace").removeprefix(REFUSAL_PREFIX), code=answer.get("refusal_code")
+    )
+
+
+def _result_of(reply: bytes | Refusal) -> bytes:
+    if isinstance(reply, Refusal):
+        raise reply
+    return reply
 
 
 def _proof_of(body: bytes) -> dict[str, Any]:

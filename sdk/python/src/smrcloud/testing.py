@@ -1,5 +1,6 @@
 """Tests an application with `smrcloud try`, which runs it in two processes and compares them."""
 
+import base64
 import json
 import os
 import shutil
@@ -53,11 +54,11 @@ class Service:
 
     def call(self, *words: str) -> str | None:
         """The reply, also that of a refusal, or None if the command waits. Raises `Fault` if it fails."""
-        return self._call(f"!words {json.dumps(words)}")
+        return self._call(f"!words {json.dumps(words)}").reply
 
     def call_raw(self, command: bytes) -> str | None:
         """As `call`, for the bytes of a command."""
-        return self._call(f"!hex {command.hex()}")
+        return self._call(f"!hex {command.hex()}").reply
 
     def call_together(self, *commands: Sequence[str]) -> list[Outcome]:
         """Runs commands side by side, each a list of words. Raises `Anomaly` if they interfere."""
@@ -79,19 +80,19 @@ class Service:
     def command(self, verb: str, arguments: Mapping[str, object] = ..., *, result: object = None) -> Any: ...
     def command(self, verb: str, arguments: Mapping[str, object] = {}, *, result: object = None) -> Any:
         """As `Client.command`. Gives None if the command waits, and raises `Fault` if it fails."""
-        reply = self._call(f"!named {_one_word(verb)} {write_value(dict(arguments))}")
-        if reply is not None and reply.startswith(REFUSAL_PREFIX):
-            raise Refusal(reply.removeprefix(REFUSAL_PREFIX))
-        return None if reply is None else read_value(reply, result)
+        outcome = self._call(f"!named {_one_word(verb)} {write_value(dict(arguments))}")
+        if outcome.refused:
+            raise Refusal(_reason(outcome), code=outcome.refusal_code)
+        return None if outcome.reply is None else read_value(outcome.reply, result)
 
     def release(self, *arguments: str) -> None:
         """Releases the application with these further arguments: its trial, and its migrations or reverses.
 
         Raises `ReleaseRefused` if the current version stays.
         """
-        reply = self._call(" ".join(["!release", *map(_one_word, arguments)])) or ""
-        if reply.startswith(REFUSAL_PREFIX):
-            raise ReleaseRefused(reply.removeprefix(REFUSAL_PREFIX))
+        outcome = self._call(" ".join(["!release", *map(_one_word, arguments)]))
+        if outcome.refused:
+            raise ReleaseRefused(_reason(outcome))
 
     def pass_time(self, duration: timedelta) -> None:
         """Lets agreed time pass, for timers and timeouts."""
@@ -144,15 +145,15 @@ class Service:
         self._process.wait()
         self._output.close()
 
-    def _call(self, line: str) -> str | None:
+    def _call(self, line: str) -> Outcome:
         [outcome] = self._exchange(line)
         if outcome.fault is not None:
             raise Fault(outcome.fault)
-        return outcome.reply
+        return outcome
 
     def _exchange(self, line: str) -> list[Outcome]:
         report = self._report(line)
-        return [Outcome(each["reply"], each["fault"]) for each in [*report["beside"], report]]
+        return [_outcome(each) for each in [*report["beside"], report]]
 
     def _report(self, line: str) -> Any:
         with suppress(BrokenPipeError):
@@ -162,7 +163,7 @@ class Service:
         if not answer:
             raise RuntimeError(f"`smrcloud try` ended with code {self._process.wait()}; see standard error")
         report = json.loads(answer)
-        self._woken += (Outcome(each["reply"], each["fault"]) for each in report["woken"])
+        self._woken += map(_outcome, report["woken"])
         for each in report["parked"]:
             self._parked.append(Parked(each["name"], each["command"], each["reason"]))
         for each in report["events"]:
@@ -176,6 +177,16 @@ class Service:
         return report
 
 
+def _outcome(reported: Mapping[str, Any]) -> Outcome:
+    data = reported["reply_base64"]
+    reply = None if data is None else base64.b64decode(data).decode(errors="surrogateescape")
+    return Outcome(reply, reported["fault"], reported["refused"], reported["refusal_code"])
+
+
+def _reason(refused: Outcome) -> str:
+    return (refused.reply or "").removeprefix(REFUSAL_PREFIX)
+
+
 def _one_word(text: str) -> str:
     if text.split() != [text]:
         raise ValueError(f"a verb or an argument of a release must be one word, not {text!r}")
@@ -186,8 +197,11 @@ def _one_word(text: str) -> str:
 class Outcome:
     """The end of a command: a reply or a fault. A command that waits has neither."""
 
+    # `reply.encode(errors="surrogateescape")` gives its bytes.
     reply: str | None
     fault: str | None = None
+    refused: bool = False
+    refusal_code: str | None = None
 
 
 @dataclass(frozen=True)

@@ -182,7 +182,7 @@ class Container(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Container.Kind, str]] = ..., json: _Optional[bool] = ..., stream: _Optional[_Union[Stream, _Mapping]] = ..., has_gaps: _Optional[bool] = ..., indexes: _Optional[_Iterable[_Union[Index, _Mapping]]] = ..., row_schema: _Optional[str] = ...) -> None: ...
 
 class Index(_message.Message):
-    __slots__ = ("name", "fields", "unique", "orders")
+    __slots__ = ("name", "fields", "unique", "orders", "defaults")
     class Order(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         BYTES: _ClassVar[Index.Order]
@@ -195,27 +195,43 @@ class Index(_message.Message):
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     UNIQUE_FIELD_NUMBER: _ClassVar[int]
     ORDERS_FIELD_NUMBER: _ClassVar[int]
+    DEFAULTS_FIELD_NUMBER: _ClassVar[int]
     name: str
     fields: _containers.RepeatedScalarFieldContainer[str]
     unique: bool
     orders: _containers.RepeatedScalarFieldContainer[Index.Order]
-    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., unique: _Optional[bool] = ..., orders: _Optional[_Iterable[_Union[Index.Order, str]]] = ...) -> None: ...
+    defaults: _containers.RepeatedCompositeFieldContainer[Default]
+    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., unique: _Optional[bool] = ..., orders: _Optional[_Iterable[_Union[Index.Order, str]]] = ..., defaults: _Optional[_Iterable[_Union[Default, _Mapping]]] = ...) -> None: ...
+
+class Default(_message.Message):
+    __slots__ = ("field", "depth", "value", "replaces_null")
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    DEPTH_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    REPLACES_NULL_FIELD_NUMBER: _ClassVar[int]
+    field: int
+    depth: int
+    value: str
+    replaces_null: bool
+    def __init__(self, field: _Optional[int] = ..., depth: _Optional[int] = ..., value: _Optional[str] = ..., replaces_null: _Optional[bool] = ...) -> None: ...
 
 class Stream(_message.Message):
-    __slots__ = ("readable", "until_acknowledged", "bytes_max", "allow", "event_schema", "age_ms_max")
+    __slots__ = ("readable", "until_acknowledged", "bytes_max", "allow", "event_schema", "age_ms_max", "drops_unacknowledged")
     READABLE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     ALLOW_FIELD_NUMBER: _ClassVar[int]
     EVENT_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     AGE_MS_MAX_FIELD_NUMBER: _ClassVar[int]
+    DROPS_UNACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     readable: bool
     until_acknowledged: bool
     bytes_max: int
     allow: Allow
     event_schema: str
     age_ms_max: int
-    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ..., event_schema: _Optional[str] = ..., age_ms_max: _Optional[int] = ...) -> None: ...
+    drops_unacknowledged: bool
+    def __init__(self, readable: _Optional[bool] = ..., until_acknowledged: _Optional[bool] = ..., bytes_max: _Optional[int] = ..., allow: _Optional[_Union[Allow, _Mapping]] = ..., event_schema: _Optional[str] = ..., age_ms_max: _Optional[int] = ..., drops_unacknowledged: _Optional[bool] = ...) -> None: ...
 
 class Turn(_message.Message):
     __slots__ = ("run", "start", "result", "abort")
@@ -290,13 +306,16 @@ class Sample(_message.Message):
     def __init__(self, container: _Optional[int] = ..., entries: _Optional[_Iterable[_Union[Entry, _Mapping]]] = ..., encodes_again: _Optional[bool] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "failure_type", "wants_earlier")
+    __slots__ = ("run", "operations", "reply", "failure", "result", "converted", "text", "data", "refusal_code", "failure_type", "wants_earlier")
     RUN_FIELD_NUMBER: _ClassVar[int]
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     REPLY_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     CONVERTED_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    REFUSAL_CODE_FIELD_NUMBER: _ClassVar[int]
     FAILURE_TYPE_FIELD_NUMBER: _ClassVar[int]
     WANTS_EARLIER_FIELD_NUMBER: _ClassVar[int]
     run: int
@@ -305,9 +324,12 @@ class Step(_message.Message):
     failure: str
     result: str
     converted: Converted
+    text: str
+    data: bytes
+    refusal_code: str
     failure_type: str
     wants_earlier: bool
-    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ..., result: _Optional[str] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ..., failure_type: _Optional[str] = ..., wants_earlier: _Optional[bool] = ...) -> None: ...
+    def __init__(self, run: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., reply: _Optional[bytes] = ..., failure: _Optional[str] = ..., result: _Optional[str] = ..., converted: _Optional[_Union[Converted, _Mapping]] = ..., text: _Optional[str] = ..., data: _Optional[bytes] = ..., refusal_code: _Optional[str] = ..., failure_type: _Optional[str] = ..., wants_earlier: _Optional[bool] = ...) -> None: ...
 
 class Converted(_message.Message):
     __slots__ = ("entries",)
