@@ -28,7 +28,7 @@ import { type Owner, Values } from "./values.js";
 const WITHOUT_HOST = `This is an SMRCloud application. Try it with: smrcloud try -- node FILE
 To deploy it, name its command in a description: smrcloud up DESCRIPTION`;
 
-const PROTOCOL_VERSION = 5;
+const PROTOCOL_VERSION = 6;
 
 /** A host without one of them may replay a log whose commands gave other results. */
 const RULES = ["deterministic", "strict", "keep-fields"];
@@ -74,10 +74,12 @@ export class Application {
 
   /** Events of an atomic application, with JSON values as in a table. */
   stream<Value>(name: string, options: StreamOptions<Value> = {}): Stream<Value> {
-    const { readable = false, untilAcknowledged = false, bytesMax: most, ageMaxMs } = options;
+    const { readable = false, untilAcknowledged = false, dropsUnacknowledged = false } = options;
+    const { bytesMax: most, ageMaxMs } = options;
     const bytesMax = most === undefined ? undefined : BigInt(checkInteger("bytesMax", most));
     const ageMsMax = ageMaxMs === undefined ? undefined : encodeDuration("ageMaxMs", ageMaxMs);
-    const stream = { readable, untilAcknowledged, bytesMax, ageMsMax, ...this.#expose(name, options) };
+    const limits = { untilAcknowledged, dropsUnacknowledged, bytesMax, ageMsMax };
+    const stream = { readable, ...limits, ...this.#expose(name, options) };
     const { index, codec } = this.#declareJson("stream", { name, kind: Kind.STREAM, stream }, options);
     return new Stream(index, codec);
   }
@@ -113,8 +115,9 @@ export class Application {
     const [options, handler] = rest.length === 1 ? [{}, rest[0]] : rest;
     if (typeof handler !== "function")
       throw new TypeError(`the last argument for "${usage}" must be its handler`);
-    this.#commands.push(declareCommand(usage, options, this.#components));
-    this.#handlers.commands.push(commandJob(usage, options, handler as AnyHandler));
+    const declared = declareCommand(usage, options, this.#components);
+    this.#commands.push(declared);
+    this.#handlers.commands.push(commandJob(declared, options, handler as AnyHandler));
     this.#readsSamples ||= options.input !== undefined;
   }
 
@@ -284,9 +287,14 @@ export interface StreamOptions<Value> extends JsonOptions {
   readable?: boolean;
   /** The visitors from the web that may subscribe. It makes the stream readable. */
   allow?: Allow;
-  /** An event stays until there is a consumer, and all consumers have acknowledged it. */
+  /** An event also stays until there is a consumer. */
   untilAcknowledged?: boolean;
-  /** Beyond it, the oldest events are dropped. The default is 16 MiB. */
+  /** `bytesMax` and `ageMaxMs` also drop events that a consumer has not acknowledged. */
+  dropsUnacknowledged?: boolean;
+  /**
+   * Beyond it, the oldest events are dropped. If a consumer awaits them, appends are refused.
+   * The default is 16 MiB.
+   */
   bytesMax?: number;
   /** Older events are dropped, unless they wait for an acknowledgement. At least 1,000. */
   ageMaxMs?: number;

@@ -9,6 +9,7 @@ import { setTimeout } from "node:timers/promises";
 
 import { checkInteger, checkText } from "./encoding.js";
 import { Endpoint, neverConnected, readRetryAfterMs } from "./endpoint.js";
+import { Refusal } from "./errors.js";
 import { parseExactly } from "./number.js";
 
 export const DEFAULT_DEADLINE_MS = 30_000;
@@ -90,6 +91,10 @@ export class Client {
       const fields = JSON.parse(answer) as Record<string, unknown>;
       const outcome = new CallError(checkText(fields.error), {
         code: checkText(fields.code),
+        cause:
+          fields.code === "refused"
+            ? new Refusal(checkText(fields.error), { code: codeIn(fields) })
+            : undefined,
         idempotencyKey,
       });
       return { outcome, retryAfterMs: readRetryAfterMs(response), receipt };
@@ -141,8 +146,10 @@ export interface Reply {
   /** Undefined if the bytes are not UTF-8. */
   text: string | undefined;
   bytes: Uint8Array;
-  /** Whether the reply begins with `error: `. */
+  /** For a refusal, the reply is `error: ` and the reason. A result may begin alike. */
   refused: boolean;
+  /** The program's own code of the refusal, if it gave one. */
+  refusalCode?: string;
   /** JSON text for `verify`, if the call asked for it. */
   proof?: string;
 }
@@ -200,12 +207,18 @@ function commandField(command: Command): { words: string[] } | { command_base64:
 
 function readReply(body: string, asked: { proof: boolean }): Reply {
   const fields = parseExactly(body, (text) => JSON.rawJSON(text)) as Record<string, unknown>;
+  const refusalCode = codeIn(fields);
   return {
     text: typeof fields.reply === "string" ? fields.reply : undefined,
     bytes: Buffer.from(checkText(fields.reply_base64), "base64"),
     refused: fields.refused === true,
+    ...(refusalCode && { refusalCode }),
     ...(asked.proof && { proof: checkText(JSON.stringify(fields.proof)) }),
   };
+}
+
+function codeIn({ refusal_code: code }: Record<string, unknown>): string | undefined {
+  return typeof code === "string" ? code : undefined;
 }
 
 /**

@@ -35,7 +35,7 @@ export interface CommandOptions {
 export interface TypedOptions<Input, Result> extends CommandOptions {
   /** An object with a field for each argument. If the usage is only the verb, the fields give the rest. */
   input?: DescribedSchema<unknown, Input>;
-  /** The result, which is sent as JSON. */
+  /** The result. It is sent as JSON, unless it is bytes. */
   output?: DescribedSchema<Result, unknown>;
   /** Each number reaches `input` as an `ExactNumber`. Otherwise only one that a `number` would round does. */
   exactNumbers?: boolean;
@@ -56,7 +56,7 @@ export function declareCommand(usage: string, options: Options, components: Comp
     return {
       usage: bound ? [verb, ...bound.map(({ word }) => word)].join(" ") : usage,
       parameters: bound?.map(({ name, schema }) => ({ name, schema: JSON.stringify(schema) })) ?? [],
-      resultSchema: output ? JSON.stringify(output) : "",
+      resultSchema: output && components.resolve(output).format !== "binary" ? JSON.stringify(output) : "",
       readsOnly: options.readsOnly ?? false,
       freesSpace: options.freesSpace ?? false,
       isPrivate: options.private ?? false,
@@ -69,7 +69,7 @@ export function declareCommand(usage: string, options: Options, components: Comp
 }
 
 export function commandJob(
-  usage: string,
+  { usage, resultSchema }: Pick<wire.Command, "usage" | "resultSchema">,
   { input, output, exactNumbers }: Options,
   handler: AnyHandler,
 ): CommandJob {
@@ -82,10 +82,10 @@ export function commandJob(
       ? (ctx, start) => handler(ctx, decode(start))
       : (ctx, start) => withWords(ctx, start.arguments),
     end(value) {
-      if (output) return { result: writeResult(checkResult(output, value)) };
-      // As a reply, this text would be a refusal. It is one for handlers without types.
-      const isQuoted = input && typeof value === "string" && value.startsWith("error: ");
-      return isQuoted ? { result: writeResult(value) } : endWith(value);
+      if (!output) return endWith(value);
+      const result = checkResult(output, value);
+      // Without a declared schema, the output is bytes.
+      return resultSchema ? { result: writeResult(result) } : endWith(result);
     },
   };
 }

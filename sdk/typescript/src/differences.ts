@@ -20,6 +20,8 @@ export function differences(given: unknown, read: unknown): Difference[] {
 
   function compare(given: unknown, read: unknown): void {
     if (given === read || isSameNumber(given, read) || parents.includes(given)) return;
+    if (given instanceof Uint8Array && read instanceof Uint8Array && Buffer.compare(given, read) === 0)
+      return;
     if (!hasFields(given) || !hasFields(read) || !isSameKind(given, read)) {
       found.push({ path: [...path], given, read });
       return;
@@ -44,14 +46,16 @@ export function explain({ given, read }: Difference): string {
   if (read === undefined) return "would be missing when it is read; add it to the schema, or leave it out";
   const [before, after] = [className(given), className(read)];
   if (before === after) return "would be changed by the schema when it is read; write the changed value";
-  const cure =
-    given instanceof Date ? "declare it in a schema, as z.date()" : "convert it, or change the schema";
+  const needed =
+    given instanceof Date ? "z.date()" : given instanceof Uint8Array && "z.instanceof(Uint8Array)";
+  const cure = needed ? `declare it in a schema, as ${needed}` : "convert it, or change the schema";
   return `is of type ${before}, and would be read as ${after}; ${cure}`;
 }
 
 function isSameKind(given: Fields, read: Fields): boolean {
   if (isPlain(given)) return typeName(read) === "Object";
   if (given instanceof Date) return read instanceof Date && given.getTime() === read.getTime();
+  if (given instanceof Uint8Array) return false;
   if (Array.isArray(given)) return Array.isArray(read) && given.length === read.length;
   if (Object.getPrototypeOf(given) !== Object.getPrototypeOf(read)) return false;
   // Private fields show only through `toJSON`.

@@ -41,14 +41,6 @@ export function copyBytes(bytes: unknown): Uint8Array {
   return Buffer.from(bytes);
 }
 
-export function encodeReply(reply: unknown = "ok"): Uint8Array {
-  if (typeof reply === "string") return encodeText(reply);
-  if (reply instanceof Uint8Array) return reply;
-  throw new TypeError(
-    `a handler returns a string, a Uint8Array or nothing, not ${typeName(reply)}, unless it has an output schema`,
-  );
-}
-
 export function checkInteger(
   name: string,
   value: number,

@@ -1,6 +1,15 @@
-/** Thrown to reply `error: ` and the message. Earlier writes stay, unless the application is atomic. */
+/** Thrown to refuse a command with this message. Earlier writes stay, unless the application is atomic. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
+  /** The program's own code, by which clients can tell refusals apart. */
+  readonly code: string | undefined;
+
+  constructor(message?: string, options: ErrorOptions & { code?: string | undefined } = {}) {
+    super(message, options);
+    this.code = options.code;
+    if (this.code !== undefined && (typeof this.code !== "string" || !/^[\w.-]{1,64}$/.test(this.code)))
+      throw new TypeError(`a code has 1 to 64 ASCII letters, digits, _, - and ., not "${this.code}"`);
+  }
 }
 
 /** Unwinds a handler at a wait, a deadlock or a broken rule. Catching it does not resume the run. */

@@ -1,7 +1,7 @@
 // The functions that an application brings.
 
 import type { Context } from "./context.js";
-import { encodeReply } from "./encoding.js";
+import { checkText, encodeText } from "./encoding.js";
 import type { Start, Step } from "./generated/smrcloud/v1/application.js";
 import { writeResult } from "./json.js";
 import type { Values } from "./values.js";
@@ -54,7 +54,7 @@ export interface CommandJob extends Job {
   decode(start: Start): unknown;
 }
 
-export type End = Partial<Pick<Step, "reply" | "result" | "converted" | "failure" | "failureType">>;
+export type End = Partial<Omit<Step, "run" | "operations" | "wantsEarlier">>;
 
 export interface Handlers {
   commands: CommandJob[];
@@ -68,8 +68,9 @@ export interface Handlers {
 
 /** For a handler without an `output` schema. */
 export function endWith(value: unknown): End {
-  const isReply = value === undefined || typeof value === "string" || value instanceof Uint8Array;
-  return isReply ? { reply: encodeReply(value) } : { result: writeResult(value) };
+  if (value === undefined) return { reply: encodeText("ok") };
+  if (typeof value === "string") return { text: checkText(value) };
+  return value instanceof Uint8Array ? { data: value } : { result: writeResult(value) };
 }
 
 /** Repeated words stay one array, since a command may have more words than a call may have arguments. */

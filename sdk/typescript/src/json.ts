@@ -111,6 +111,7 @@ function isExact(value: unknown): value is ExactNumber | bigint {
 function checkJson(parent: Record<string, unknown>, key: string, converted: unknown): unknown {
   const value = parent[checkText(key)];
   if (value === undefined && !Array.isArray(parent)) return undefined;
+  if (value instanceof Uint8Array) return { base64: value.toBase64() };
   if (!JSON_TYPES.has(typeName(value))) throw notJson(typeName(value));
   if (JSON.isRawJSON(converted)) throw notJson("raw JSON");
   if (converted === null && value instanceof Date) throw notJson("an invalid Date");

@@ -1,6 +1,6 @@
 import type { Access } from "./access.js";
 import type { Context } from "./context.js";
-import { type Issue, pathOf } from "./dates.js";
+import { type Issue, pathOf } from "./revival.js";
 import { checkText, decodeText, encodeLimit } from "./encoding.js";
 import { fieldOf } from "./fields.js";
 import type { Query } from "./generated/smrcloud/v1/application.js";

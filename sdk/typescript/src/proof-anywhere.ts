@@ -1,11 +1,13 @@
 // Verifies a reply without trust in the gateway. examples/verify_reply.py describes the format.
 // It uses nothing of Node.js, so it also runs in a browser.
 
+import { readAnswer } from "./answer.js";
 import { leafOf, ProofError, readU32, sha256, statementOf } from "./block.js";
 import { isSigned } from "./bls.js";
+import { Refusal } from "./errors.js";
 import { ExactNumber, parseExactly } from "./number.js";
 
-export { ProofError };
+export { ProofError, Refusal };
 
 const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?/g;
 const ANSWER = 0;
@@ -21,7 +23,9 @@ export function verify(proof: string, service: string, serviceKey: string): Uint
   if (!isSigned({ key, statement, signature: fields.signature })) {
     throw new ProofError("the signature is not the service's over this reply");
   }
-  return answerIn(fields.outcome);
+  const result = readAnswer(answerIn(fields.outcome));
+  if (result instanceof Refusal) throw result;
+  return result;
 }
 
 function answerIn(outcome: Uint8Array): Uint8Array {

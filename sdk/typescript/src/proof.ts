@@ -2,10 +2,10 @@
 
 import { verify as verifyAnywhere } from "./proof-anywhere.js";
 
-export { ProofError } from "./proof-anywhere.js";
+export { ProofError, Refusal } from "./proof-anywhere.js";
 
 /**
- * Returns the reply that the service has signed, or throws a `ProofError`.
+ * Returns the result that the service has signed. Throws a `Refusal` if it has signed one, or a `ProofError`.
  *
  * @param proof JSON text. It has integers of 64 bits, which `JSON.parse` would round.
  * @param service In hexadecimal digits, from `smrcloud descriptor`. Never take it from the proof.

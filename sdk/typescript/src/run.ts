@@ -9,7 +9,7 @@
 
 import { inspect } from "node:util";
 
-import { encodeReply, typeName } from "./encoding.js";
+import { encodeText, typeName } from "./encoding.js";
 import { Aborted, LossyWrite, MisuseError, Refusal } from "./errors.js";
 import type { Operation, Result, Step } from "./generated/smrcloud/v1/application.js";
 import type { End } from "./handler.js";
@@ -145,7 +145,11 @@ export class Run {
 
   #endByError(error: unknown): void {
     const isRefusal = error instanceof Refusal && error.message.isWellFormed();
-    this.#end(isRefusal ? { reply: encodeReply(`error: ${error.message}`) } : failureOf(error));
+    this.#end(
+      isRefusal
+        ? { reply: encodeText(`error: ${error.message}`), refusalCode: error.code }
+        : failureOf(error),
+    );
   }
 
   #end(end: End): void {
@@ -155,11 +159,35 @@ export class Run {
   /** Returns false if the step does not fit into a message. The command has failed then. */
   #send(count: number, fields: Partial<Step>): boolean {
     // Steps of one shape are encoded faster.
-    const { reply, result, converted, failure, failureType = "", wantsEarlier } = fields;
+    const {
+      reply,
+      result,
+      text,
+      data,
+      converted,
+      refusalCode,
+      failure,
+      failureType = "",
+      wantsEarlier,
+    } = fields;
     const [run, operations] = [this.#id, this.#operations.splice(0, count)];
     try {
       this.#outbox.send({
-        steps: [{ run, operations, reply, result, converted, failure, failureType, wantsEarlier }],
+        steps: [
+          {
+            run,
+            operations,
+            reply,
+            result,
+            text,
+            data,
+            converted,
+            refusalCode,
+            failure,
+            failureType,
+            wantsEarlier,
+          },
+        ],
       });
       return true;
     } catch (error) {

@@ -3,7 +3,7 @@
 
 import { types } from "node:util";
 
-import { expectsDate, type Issue, pathOf, reviveDates } from "./dates.js";
+import { expectsDate, type Issue, pathOf, revive } from "./revival.js";
 import { MisuseError } from "./errors.js";
 import { pathText, plainCopy } from "./fields.js";
 
@@ -41,13 +41,13 @@ export function check<Output>(schema: Schema<unknown, Output>, value: unknown, f
   return verdict.value;
 }
 
-/** As `check`, for parsed JSON. It replaces texts in `value` where the schema expects dates. */
+/** As `check`, for parsed JSON. It replaces parts of `value` where the schema expects dates or bytes. */
 export function checkParsed<Output>(schema: Schema<unknown, Output>, value: unknown, fail: Fail): Output {
   const holder = { value };
   // A schema may change its input, and the next attempt would change it again.
   const attempt = () => validate(schema, plainCopy(holder.value));
   let verdict = attempt();
-  while (verdict.issues && reviveDates(holder, verdict.issues)) verdict = attempt();
+  while (verdict.issues && revive(holder, verdict.issues)) verdict = attempt();
   if (!verdict.issues) return verdict.value;
   const advice =
     verdict.issues[0] && expectsDate(verdict.issues[0]) ? "; write a time as 2027-02-03T09:30:00Z" : "";

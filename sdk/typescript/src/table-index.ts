@@ -6,9 +6,12 @@ import { writeResult } from "./json.js";
 import type { ExactNumber } from "./number.js";
 import { type Page, type Paging, readPage, type Row } from "./page.js";
 
+/** Only null precedes it. */
+const LEAST = "false";
+
 /**
  * The rows of a table, sorted by some of their fields and then by key. `Types` are those of the fields. A
- * query names the `values` of the first fields, and sees the earlier writes of its command.
+ * query names the `values` of the first fields, which may be null, and sees the earlier writes of its command.
  */
 export class Index<Value, Types extends readonly unknown[]> {
   readonly #access: Access<Value, undefined>;
@@ -43,19 +46,19 @@ export class Index<Value, Types extends readonly unknown[]> {
     options: Paging & { startsWith: string },
   ): Promise<Page<Value>> {
     const index = { ...this.#equalTo(values, 1), startsWith: checkText(options.startsWith) };
-    if (this.#declared.orders[index.equal.length] === wire.Index_Order.TIME)
-      throw new TypeError(`index "${this.#declared.name}": a time has no prefix; use range`);
+    if (this.#declared.orders[index.equal.length] !== wire.Index_Order.BYTES)
+      throw new TypeError(`index "${this.#declared.name}": a time or a decimal has no prefix; use range`);
     return await readPage(ctx, this.#access, { index }, options);
   }
 
-  /** The rows with these values whose next field lies from `start` to `end`. */
+  /** The rows with these values whose next field lies from `start` to `end`. Null is in no range. */
   async range<const Given extends Leading<Types>>(
     ctx: Context,
     values: Given,
     options: Paging & Bounds<Types[Given["length"]]> = {},
   ): Promise<Page<Value>> {
-    const [start, end] = [options.start, options.end].map((bound) =>
-      bound === undefined ? undefined : writeResult(bound),
+    const [start = LEAST, end] = [options.start, options.end].map((bound) =>
+      bound === undefined || bound === null ? undefined : writeResult(bound),
     );
     return await readPage(ctx, this.#access, { index: { ...this.#equalTo(values, 1), start, end } }, options);
   }
@@ -71,18 +74,18 @@ export class Index<Value, Types extends readonly unknown[]> {
 }
 
 export interface IndexOptions {
-  /** A command is refused if two rows agree in all fields of the index at its end. */
+  /** A command is refused if two rows agree in all fields of the index at its end, and none is null. */
   unique?: boolean;
 }
 
 export interface Bounds<Type> {
   /** Included. */
-  start?: Type | undefined;
+  start?: Type | null | undefined;
   /** Excluded. */
-  end?: Type | undefined;
+  end?: Type | null | undefined;
 }
 
-type Sortable = string | number | boolean | bigint | Date | ExactNumber;
+type Sortable = string | number | boolean | bigint | Date | ExactNumber | Uint8Array;
 
 /** The type of a field such as `address.city`, or `never` if an index cannot have that field. */
 type FieldType<Value, Path> = unknown extends Value
@@ -106,10 +109,12 @@ export type FieldTypes<Value, Paths extends readonly string[]> = {
 /** `Paths`, with a text for the compiler's error in place of each wrong one. */
 export type CheckedPaths<Value, Paths extends readonly string[]> = {
   [Each in keyof Paths]: [FieldType<Value, Paths[Each]>] extends [never]
-    ? "a field with text, a number, a boolean or a date"
+    ? "a field with text, a number, a boolean, a date or bytes"
     : Paths[Each];
 };
 
 type Leading<Types extends readonly unknown[]> = Types extends readonly [...infer Rest, unknown]
-  ? Readonly<Types> | Leading<Rest>
-  : Readonly<Types>;
+  ? OrNull<Types> | Leading<Rest>
+  : OrNull<Types>;
+
+type OrNull<Types extends readonly unknown[]> = { readonly [Each in keyof Types]: Types[Each] | null };

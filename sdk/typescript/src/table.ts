@@ -4,8 +4,8 @@ import { checkText, type Codec, decodeText, encodeLimit, encodeText } from "./en
 import type { Container } from "./generated/smrcloud/v1/application.js";
 import type { Entry, Lock } from "./lock.js";
 import { type Page, type Paging, readPage } from "./page.js";
-import { describeRow, findField } from "./row-schema.js";
-import type { JsonSchema, Schema } from "./schema.js";
+import { findFields } from "./row-schema.js";
+import type { Schema } from "./schema.js";
 import { type CheckedPaths, type FieldTypes, Index, type IndexOptions } from "./table-index.js";
 
 /** No text in UTF-8 has this byte. */
@@ -30,8 +30,8 @@ export class Table<Value> {
   }
 
   /**
-   * Declares an index over fields such as `["name", "address.city"]`, in an atomic application. A row in
-   * which one of them is missing or null is not in the index.
+   * Declares an index over fields such as `["name", "address.city"]`, in an atomic application. A missing
+   * field counts as its default, or else as null.
    */
   index<const Paths extends readonly string[]>(
     name: string,
@@ -42,13 +42,13 @@ export class Table<Value> {
     const table = this.#editable();
     const place = `index "${checkText(name)}" of "${table.name}"`;
     if (!Array.isArray(fields)) throw new TypeError(`${place} needs an array of fields`);
-    const row = JSON.parse(describeRow(this.#schema) ?? "{}") as JsonSchema;
-    const found = fields.map((path: string) => findField(row, path, place));
+    const found = findFields(this.#schema, fields as string[], place);
     const declared = {
       name,
       unique,
       fields: found.map(({ pointer }) => pointer),
       orders: found.map(({ order }) => order),
+      defaults: found.flatMap(({ defaults }, field) => defaults.map((each) => ({ ...each, field }))),
     };
     return new Index(this.#access, table.indexes.push(declared) - 1, declared);
   }

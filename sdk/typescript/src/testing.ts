@@ -46,11 +46,12 @@ export class Service implements AsyncDisposable {
 
   /** The reply, or `undefined` if the command waits. Rejects with a `FaultError` if the command fails. */
   async call(command: readonly string[] | Uint8Array): Promise<string | undefined> {
-    return this.#reply(
+    const { reply } = await this.#outcome(
       command instanceof Uint8Array
         ? `!hex ${command.toHex()}`
         : `!words ${JSON.stringify(command.map(checkText))}`,
     );
+    return reply ?? undefined;
   }
 
   /** Runs commands side by side. Rejects with an `AnomalyError` if they interfere. */
@@ -58,7 +59,7 @@ export class Service implements AsyncDisposable {
     if (commands.length === 0) return [];
     const lists = commands.map((words) => words.map(checkText));
     const report = await this.#exchange(`!together ${JSON.stringify(lists)}`);
-    return [...report.beside, report].map(({ reply, fault }) => ({ reply, fault }));
+    return [...report.beside, report].map(outcomeOf);
   }
 
   /**
@@ -78,9 +79,11 @@ export class Service implements AsyncDisposable {
   ): Promise<Result | undefined>;
   command(verb: string, input?: object): Promise<unknown>;
   async command(verb: string, input: object = {}, { output }: { output?: Schema } = {}): Promise<unknown> {
-    const reply = await this.#reply(`!named ${oneWord(verb)} ${writeValue(input)}`);
-    if (reply?.startsWith(REFUSAL)) throw new Refusal(reply.slice(REFUSAL.length));
-    if (reply === undefined) return undefined;
+    const { reply, refused, refusalCode } = await this.#outcome(
+      `!named ${oneWord(verb)} ${writeValue(input)}`,
+    );
+    if (reply === null) return undefined;
+    if (refused) throw new Refusal(reply.slice(REFUSAL.length), { code: refusalCode });
     return output ? checkParsed(output, readValue(reply), mismatchOf("the result")) : readValue(reply);
   }
 
@@ -89,8 +92,8 @@ export class Service implements AsyncDisposable {
    * with a `ReleaseError` if the current version stays.
    */
   async release(further: readonly string[] = []): Promise<void> {
-    const reply = await this.#reply(["!release", ...further.map(oneWord)].join(" "));
-    if (reply?.startsWith(REFUSAL)) throw new ReleaseError(reply.slice(REFUSAL.length));
+    const { reply, refused } = await this.#outcome(["!release", ...further.map(oneWord)].join(" "));
+    if (refused) throw new ReleaseError(reply?.slice(REFUSAL.length));
   }
 
   /** Lets agreed time pass, for timers and for waits with a timeout. */
@@ -153,10 +156,10 @@ export class Service implements AsyncDisposable {
     return Buffer.from(checkText((await this.#exchange(directive)).caller), "hex");
   }
 
-  async #reply(directive: string): Promise<string | undefined> {
-    const { reply, fault } = await this.#exchange(directive);
-    if (fault !== null) throw new FaultError(`${fault}\n${this.#log}`.trimEnd());
-    return reply ?? undefined;
+  async #outcome(directive: string): Promise<Outcome> {
+    const outcome = outcomeOf(await this.#exchange(directive));
+    if (outcome.fault !== null) throw new FaultError(`${outcome.fault}\n${this.#log}`.trimEnd());
+    return outcome;
   }
 
   async #exchange(directive: string): Promise<Report> {
@@ -167,7 +170,7 @@ export class Service implements AsyncDisposable {
       throw new Error(`smrcloud try has ended\n${this.#log}`.trimEnd());
     }
     const report = JSON.parse(line.value) as Report;
-    this.#woken.push(...report.woken.map(({ reply, fault }) => ({ reply, fault })));
+    this.#woken.push(...report.woken.map(outcomeOf));
     this.#parked.push(...report.parked);
     for (const event of report.events) this.#events.push(event);
     if (report.differences.length > 0) throw new DifferenceError(report.differences);
@@ -184,6 +187,10 @@ export class Service implements AsyncDisposable {
   }
 }
 
+function outcomeOf({ reply, fault, refused, refusal_code: refusalCode }: Reported): Outcome {
+  return { reply, fault, ...(refused && { refused }), ...(refusalCode && { refusalCode }) };
+}
+
 function oneWord(text: string): string {
   if (/^\S+$/.test(checkText(text))) return text;
   throw new TypeError(`a verb or an argument of a release must be one word, not "${text}"`);
@@ -193,6 +200,9 @@ function oneWord(text: string): string {
 export interface Outcome {
   reply: string | null;
   fault: string | null;
+  /** Present for a refusal, whose reply is `error: ` and the reason. A result may begin alike. */
+  refused?: true;
+  refusalCode?: string;
 }
 
 export interface Parked {
@@ -230,13 +240,18 @@ interface Appended {
   json: string;
 }
 
-interface Report extends Outcome {
-  woken: Outcome[];
+interface Reported extends Pick<Outcome, "reply" | "fault"> {
+  refused: boolean;
+  refusal_code: string | null;
+}
+
+interface Report extends Reported {
+  woken: Reported[];
   parked: Parked[];
   events: Appended[];
   /** After `!user` and `!anonymous`. */
   caller?: string;
-  beside: Outcome[];
+  beside: Reported[];
   differences: string[];
   anomalies: { message: string }[];
   undecided: string[];

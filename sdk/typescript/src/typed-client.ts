@@ -26,7 +26,7 @@ export class Client extends PlainClient {
    * Gives a command with named arguments, and repeats it as `call` does. Resolves to its result, or to its
    * reply as text; a number that a `number` would round is an `ExactNumber`. Rejects with a `Refusal` if the
    * handler refuses, and with a `CallError` for a wrong argument, an unknown verb or no reply.
-   * With the option `output`, that schema reads the result, and gives it its type and its dates.
+   * With the option `output`, that schema reads the result, and gives it its type, its dates and its bytes.
    */
   command<Result>(
     verb: string,
@@ -47,7 +47,7 @@ export class Client extends PlainClient {
       });
       return options.output ? checkParsed(options.output, result, mismatchOf("the result")) : result;
     } catch (error) {
-      throw error instanceof CallError && error.code === "refused" ? new Refusal(error.message) : error;
+      throw error instanceof CallError && error.cause instanceof Refusal ? error.cause : error;
     }
   }
 

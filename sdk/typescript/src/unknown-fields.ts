@@ -82,6 +82,7 @@ function isSource(candidate: Fields, item: Fields): boolean {
 
 /** Fields that the schema has added, stripped or converted in an unknown way say nothing. */
 function mayBeConverted({ given, read }: Difference): boolean {
+  if (read instanceof Uint8Array) return true;
   if (typeof given === typeof read) return false;
   if (read === null) return !given;
   if (typeof given !== "string" && typeof given !== "number") return true;

@@ -1,7 +1,7 @@
 import { type Difference, differences, explain } from "./differences.js";
 import type { Codec } from "./encoding.js";
 import { LossyWrite } from "./errors.js";
-import { hasFields, isSimpleJson, pathText } from "./fields.js";
+import { hasFields, isPlain, isSimpleJson, pathText } from "./fields.js";
 import { type JsonCodec, jsonCodec, type JsonOptions } from "./json.js";
 import { checkParsed, mismatchOf, type Schema } from "./schema.js";
 import { attachUnknown, unknownOf } from "./unknown-fields.js";
@@ -115,12 +115,13 @@ export class Values<Value> implements Codec<Value> {
     const { path, given, read } = difference;
     const { kind, name } = this.#owner;
     if (given === undefined) return;
-    const losesDate = given instanceof Date && typeof read === "string";
+    const losesType =
+      given instanceof Date ? typeof read === "string" : given instanceof Uint8Array && isPlain(read);
     // Another schema reads these values: that of the client, or of the table.
-    if (losesDate && !this.#schema && (kind === "stream" || kind === "migration")) return;
+    if (losesType && !this.#schema && (kind === "stream" || kind === "migration")) return;
     const field = pathText(path);
     const text = `${field ? `field \`${field}\`` : "the value"} ${explain(difference)}`;
-    if (this.#losses === "refused" || losesDate) throw new LossyWrite(`${kind} ${name}: ${text}`, field);
+    if (this.#losses === "refused" || losesType) throw new LossyWrite(`${kind} ${name}: ${text}`, field);
     this.#warn(field.replace(/\[\d+\]/g, "[]"), text);
   }
 

@@ -46,7 +46,7 @@ test("imports, logs, the context and other runs consume nothing agreed", async (
   await host.exchange(host.start(1n, "draw-late"));
   const drawn = await reply("draw");
   assert.equal(new Set(drawn.split(",")).size, 3);
-  assert.equal((await host.exchange(emptyResult(1n)))[0]?.reply?.toString(), drawn);
+  assert.equal((await host.exchange(emptyResult(1n)))[0]?.text, drawn);
 });
 
 test("an id depends on the seed, and not on Math.random", async () => {
@@ -54,14 +54,14 @@ test("an id depends on the seed, and not on Math.random", async () => {
   assert.equal(await reply("id", "3"), id);
   const { start = assert.fail() } = host.start(1n, "id", ["0"]);
   const [step] = await host.exchange({ run: 1n, start: { ...start, seed: Buffer.alloc(32, 1) } });
-  assert.notEqual(step?.reply?.toString() ?? id, id);
+  assert.notEqual(step?.text ?? id, id);
 });
 
 test("an id of version 7 has the agreed time, and does not shift those of version 4", async () => {
   const draw = async (seed: Uint8Array) => {
     const { start = assert.fail() } = host.start(1n, "id-v7");
     const [step] = await host.exchange({ run: 1n, start: { ...start, seed, nowMs: 0x0123456789abn } });
-    return String(step?.reply).split(",");
+    return String(step?.text).split(",");
   };
   const ids = await draw(new Uint8Array(32));
   const [first = "", second, ofVersion4] = ids;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { bytesCodec, encodeReply } from "#internal/encoding.js";
+import { bytesCodec } from "#internal/encoding.js";
 import { isSimpleJson } from "#internal/fields.js";
 import { FromApplication, type Step } from "#internal/generated/smrcloud/v1/application.js";
 import { jsonCodec } from "#internal/json.js";
@@ -36,7 +36,7 @@ test("values that JSON would change are refused", () => {
     new Map(),
     new Set(),
     new Date(NaN),
-    Buffer.alloc(1),
+    new Uint16Array(1),
     Promise.resolve(),
     Temporal.Now.instant(),
     JSON.rawJSON("1"),
@@ -86,10 +86,6 @@ test("stored bytes do not follow later changes", () => {
   value.fill(2);
   bytesCodec.decode(stored).fill(3);
   assert.deepEqual([...stored], [1]);
-});
-
-test("a reply of another type is refused", () => {
-  for (const reply of [null, 5, {}]) assert.throws(() => encodeReply(reply), /a handler returns a string/);
 });
 
 test("messages are split at their limit, and a larger step fails its command", async () => {

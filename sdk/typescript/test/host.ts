@@ -79,8 +79,8 @@ export async function startHost(program = CARELESS, variables: Record<string, st
         operations.push(
           ...fields.filter(([name, value]) => name !== "container" && value).map(([name]) => name),
         );
-        if (step.reply || step.result || step.failure)
-          return { operations, reply: step.reply?.toString() ?? step.result, failure: step.failure ?? "" };
+        const reply = (step.reply ?? step.data)?.toString() ?? step.text ?? step.result;
+        if (reply !== undefined || step.failure) return { operations, reply, failure: step.failure ?? "" };
       }
     },
     async [Symbol.asyncDispose]() {

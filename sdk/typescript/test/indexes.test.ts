@@ -4,6 +4,9 @@ import { test } from "node:test";
 
 import { Application, type Context, pageOf } from "smrcloud";
 import { Service } from "smrcloud/testing";
+import { z } from "zod";
+
+import { describeRow, findFields } from "#internal/row-schema.js";
 
 import { startHost } from "./host.js";
 import { Stay } from "./ward.js";
@@ -48,10 +51,57 @@ test("a query that does not fit its index is explained", async () => {
 
 test("the declaration has the schemas of rows, and the greatest age of events", async () => {
   await using ward = await startHost(WARD);
-  assert.equal(ward.declaration?.version, 5);
+  assert.equal(ward.declaration?.version, 6);
   assert.match(ward.declaration.containers[0]?.rowSchema ?? "", /"format":"date-time"/);
   assert.match(ward.declaration.schemas.sinceOutputValue ?? "", /"admitted".*schemas\/sinceOutputValue/);
   await using aging = await startHost(join(import.meta.dirname, "exposing.js"), { AGE_MS: "60000" });
-  assert.equal(aging.declaration?.version, 5);
+  assert.equal(aging.declaration?.version, 6);
   assert.equal(aging.declaration.containers[1]?.stream?.ageMsMax, 60_000n);
+});
+
+test("an index declares what is read from a row without its field", () => {
+  const Desk = z.object({ floor: z.int().default(1) });
+  const Ticket = z.object({
+    status: z.string().default("open").nullable(),
+    title: z.string().nullable().default(null),
+    token: z.string().default(() => String(Math.random())),
+    opened: z.date().default(new Date(0)),
+    seal: z.instanceof(Uint8Array).refine(Boolean).default(Uint8Array.of(255)),
+    desk: Desk.prefault({}),
+    spare: Desk.default({ floor: 2 }),
+  });
+  const expected = {
+    status: [[0, '"open"', false]],
+    title: [],
+    token: [[0, undefined, true]],
+    opened: [[0, undefined, true]],
+    seal: [[0, '{"base64":"/w=="}', true]],
+    "desk.floor": [0, 1].map((depth) => [depth, "1", true]),
+    "spare.floor": [
+      [0, "2", true],
+      [1, "1", true],
+    ],
+  };
+  const found = findFields(Ticket, Object.keys(expected), "index").map(({ defaults }) =>
+    defaults.map(({ depth, value, replacesNull }) => [depth, value, replacesNull]),
+  );
+  assert.deepEqual(found, Object.values(expected));
+});
+
+test("the schema of a row has the formats that an import knows", () => {
+  const Row = z.object({
+    decimal: z.string().regex(/^\d+$/).meta({ format: "decimal" }),
+    binary: z.instanceof(Uint8Array),
+    byte: z.base64(),
+    date: z.iso.date(),
+    "date-time": z.date(),
+    "local-date-time": z.iso.datetime({ local: true }),
+  });
+  const { properties } = JSON.parse(describeRow(Row) ?? "") as {
+    properties: Record<string, { format: string }>;
+  };
+  assert.deepEqual(
+    Object.values(properties).map(({ format }) => format),
+    Object.keys(Row.shape),
+  );
 });

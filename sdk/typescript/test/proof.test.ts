@@ -12,16 +12,21 @@ interface Case {
   service_key: string;
   proof: unknown;
   reply: string | null;
+  refused?: true;
+  refusal_code?: string;
 }
 
 const json = readFileSync("../conformance/proofs.json", "utf8");
 const cases = parseExactly(json, (text) => JSON.rawJSON(text)) as [Case, ...Case[]];
 
-for (const { name, proof, reply, service, service_key } of cases) {
+for (const { name, proof, reply, refused, refusal_code: code, service, service_key } of cases) {
   test(`${reply === null ? "refused" : "verified"}: ${name}`, () => {
     const check = () => verify(JSON.stringify(proof), service, service_key).toHex();
     if (reply === null) assert.throws(check, ProofError);
-    else assert.equal(check(), reply);
+    else if (refused) {
+      const message = Buffer.from(reply, "hex").toString().slice("error: ".length);
+      assert.throws(check, { name: "Refusal", message, code });
+    } else assert.equal(check(), reply);
   });
 }
 

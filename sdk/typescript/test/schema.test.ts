@@ -21,7 +21,11 @@ const startWith = (fields: Partial<Start>) => ({ ...Start.decode(new Uint8Array(
 
 /** The end of a command that returns its input. */
 function echo(options: Options, typedArguments: string) {
-  const job = commandJob("echo", options, (_, input) => input);
+  const job = commandJob(
+    { usage: "echo", resultSchema: options.output ? "{}" : "" },
+    options,
+    (_, input) => input,
+  );
   return job.end(job.perform(NO_CONTEXT, startWith({ typedArguments })));
 }
 
@@ -159,4 +163,15 @@ test("the compiler infers the types of a handler from its schemas", () => {
   app.command("d", { input }, (_, { row }) => row);
   // @ts-expect-error -- the value is not a seat
   app.command("e", (ctx) => seats.put(ctx, "a", 7));
+});
+
+test("bytes are read from an object or a text, at any depth, and written as an object", () => {
+  const Bytes = z.instanceof(Uint8Array);
+  const Scan = z.object({ pages: z.array(Bytes.nullable()), cover: z.union([z.int(), Bytes]) });
+  const values = new Values({ kind: "table", name: "scans" }, { schema: Scan });
+  const stored = '{"pages":[{"base64":"/w=="},{"base64":"YQ=="},null],"cover":{"base64":""}}';
+  const scan = values.decode(Buffer.from(stored.replace('{"base64":"YQ=="}', '"a"')));
+  assert.deepEqual(scan, { pages: [Buffer.of(255), Buffer.from("a"), null], cover: Buffer.of() });
+  assert.equal(values.encode({ ...scan, cover: new Uint8Array() }).toString(), stored);
+  assert.throws(() => new Values({ kind: "table", name: "any" }, {}).encode(scan), /z.instanceof/);
 });

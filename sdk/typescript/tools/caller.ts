@@ -2,9 +2,13 @@
 
 import { createInterface } from "node:readline";
 
-import { CallError, Client, Refusal } from "smrcloud/client";
+import { CallError, Client, Refusal, type Reply } from "smrcloud/client";
 
 const clients: Record<string, Client> = {};
+
+const showRefusal = (reason: string, code?: string) => `refused: ${reason}${code ? ` (${code})` : ""}`;
+const show = ({ text = "", refused, refusalCode }: Reply) =>
+  refused ? showRefusal(text.slice("error: ".length), refusalCode) : text;
 
 for await (const line of createInterface({ input: process.stdin })) {
   const [url = "", deadlineMs, size, form, token] = line.split(" ");
@@ -15,9 +19,9 @@ for await (const line of createInterface({ input: process.stdin })) {
   ];
   try {
     if (form === "typed") console.log(await client.command("put", { value }, options));
-    else console.log((await client.call(["put", value], options)).text);
+    else console.log(show(await client.call(["put", value], options)));
   } catch (error) {
-    if (error instanceof Refusal) console.log(`refused: ${error.message}`);
+    if (error instanceof Refusal) console.log(showRefusal(error.message, error.code));
     else if (!(error instanceof CallError)) throw error;
     else console.log(error.mayHaveRun && error.code !== "fault" ? "unknown" : error.code);
   }

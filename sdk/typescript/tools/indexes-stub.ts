@@ -20,7 +20,13 @@ const documents = app.table("documents", { exactNumbers: true });
 const byValue = documents.index("by_value", ["in.a/b"]);
 const visits = app.table("visits", { schema: z.object({ at: z.iso.datetime({ offset: true }) }) });
 const byTime = visits.index("by_time", ["at"]);
-app.stream("log", { ageMaxMs: 86_400_000 });
+const Label = z.instanceof(Uint8Array);
+const Price = z.string().meta({ format: "decimal" }).nullable();
+const Parcel = z.object({ weight: z.int().default(0), label: Label, price: Price.default(null) });
+const parcels = app.table("parcels", { schema: Parcel });
+const byWeight = parcels.index("by_weight", ["weight", "price"]);
+const byLabel = parcels.index("by_label", ["label"]);
+app.stream("log", { readable: true, dropsUnacknowledged: true, ageMaxMs: 86_400_000 });
 export { app as indexesApp };
 
 const keysOf = ({ rows }: Page<unknown>) => rows.map(({ key }) => key);
@@ -90,4 +96,32 @@ app.command("equal JSON", keys, async (ctx, json) => keysOf(await byValue.get(ct
 app.command("visit KEY AT", (ctx, key, at) => visits.put(ctx, key, { at }));
 app.command("during START END", keys, async (ctx, start, end) =>
   keysOf(await byTime.range(ctx, [], { start, end })),
+);
+
+app.command(
+  "parcel KEY WEIGHT LABEL [PRICE]",
+  { input: Parcel.extend({ key: text }) },
+  (ctx, { key, ...parcel }) => parcels.put(ctx, key, parcel),
+);
+app.command("forward KEY OTHER", async (ctx, key, other) => {
+  const { weight, label, price } = existing(await parcels.get(ctx, key));
+  ctx.spawn(["parcel", other, weight, label, price]);
+});
+app.command(
+  "label KEY",
+  { output: Label, readsOnly: true },
+  async (ctx, key) => existing(await parcels.get(ctx, key)).label,
+);
+app.command(
+  "price KEY",
+  { output: Price, readsOnly: true },
+  async (ctx, key) => existing(await parcels.get(ctx, key)).price,
+);
+app.command("weighing", { ...pages, input: z.object({ weight: z.int() }) }, async (ctx, { weight }) => [
+  keysOf(await byWeight.get(ctx, [weight])),
+  keysOf(await byWeight.get(ctx, [weight, null])),
+  keysOf(await byWeight.range(ctx, [weight])),
+]);
+app.command("labelled", { ...keys, input: z.object({ label: Label }) }, async (ctx, { label }) =>
+  keysOf(await byLabel.get(ctx, [label])),
 );

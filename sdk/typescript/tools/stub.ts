@@ -199,8 +199,8 @@ function declareStateless(): void {
     return String(drawn.at(-1));
   });
 
-  app.command("refuse TEXT", (_, reason) => {
-    throw new Refusal(reason);
+  app.command("refuse TEXT [CODE]", (_, reason, code) => {
+    throw new Refusal(reason, { code });
   });
 
   app.command("spin", () => {

@@ -1,6 +1,6 @@
 // The application of the conformance kit with the argument `typed`: ../../conformance/README.md.
 
-import { Application, ExactNumber, Refusal } from "smrcloud";
+import { Application, Refusal } from "smrcloud";
 import { z } from "zod";
 
 class StubFailure extends Error {}
@@ -9,7 +9,10 @@ const [text, limit] = [z.string(), z.int().optional()];
 const Seat = z.object({ row: z.int(), label: text }).meta({ id: "Seat" });
 const Placed = z.object({ key: text, seat: Seat });
 const Mix = z.object({ text, number: z.number(), flag: z.boolean(), limit: z.int().default(7) });
-const Exact = z.instanceof(ExactNumber).meta({ type: "number" });
+const Exact = z
+  .string()
+  .regex(/^-?\d+(\.\d+)?$/)
+  .meta({ format: "decimal" });
 const Timer = z.object({ name: text, due: z.int(), words: z.array(text) });
 
 const app = new Application("stub", { atomic: true });
@@ -36,11 +39,7 @@ app.command(
 app.command("rows", { input: z.object({ seats: z.array(Seat) }), output: z.array(z.int()) }, (_, input) =>
   input.seats.map(({ row }) => row),
 );
-app.command(
-  "exact",
-  { input: z.object({ amount: Exact }), output: Exact, exactNumbers: true },
-  (_, { amount }) => amount,
-);
+app.command("exact", { input: z.object({ amount: Exact }), output: Exact }, (_, { amount }) => amount);
 app.command("repeat", { input: z.object({ text, times: z.int() }) }, (_, input) =>
   input.text.repeat(input.times),
 );

@@ -2,6 +2,7 @@
 
 import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 
+import { textOf } from "../answer.js";
 import { readU32, sha256 } from "../block.js";
 import { CallError } from "./errors.js";
 
@@ -87,14 +88,6 @@ export function option(value: Uint8Array | undefined): Uint8Array {
 /** `Digest::of` of the crate `smr-crypto`. */
 export function digest(tag: string, ...parts: Uint8Array[]): Uint8Array {
   return sha256(...[utf8ToBytes(tag), ...parts].flatMap((part) => [u64(part.length), part]));
-}
-
-export function textOf(bytes: Uint8Array): string {
-  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-}
-
-export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return prefix.every((byte, index) => bytes[index] === byte);
 }
 
 export function random(length: number): Uint8Array {

@@ -1,8 +1,8 @@
 // The meaning of an outcome. The texts are replicated behaviour, so they never change.
 
+import { readAnswer, textOf } from "../answer.js";
 import { Refusal } from "../errors.js";
 import { readValue } from "../json.js";
-import { textOf } from "./borsh.js";
 import { CallError, type ErrorCode, GENERATE_AGAIN } from "./errors.js";
 import type { CommandId } from "./wire.js";
 
@@ -11,7 +11,6 @@ export type Step =
   | { next: "replace"; earlier: CommandId }
   | { next: "fail"; error: CallError };
 
-const ERROR = "error: ";
 const FREED =
   /^the idempotency key is free again; the command was not executed, and may replace (\d+)\/(\d+)$/;
 
@@ -40,6 +39,7 @@ const REFUSALS_OF_THE_HOST: [string, ErrorCode][] = [
   ["no declared command has this verb", "outdated"],
   ["argument `", "invalid"],
   ["the arguments are no JSON object", "invalid"],
+  ["the arguments exceed a limit", "invalid"],
 ];
 
 /** Decides how a call continues after a proven fault. */
@@ -56,10 +56,10 @@ export function stepAfter(fault: string): Step {
 
 /** The result of a command. Throws its refusal. */
 export function resultOf(answer: Uint8Array): unknown {
-  const text = textOf(answer);
-  if (!text.startsWith(ERROR)) return readValue(text);
-  const reason = text.slice(ERROR.length);
-  throw refusalOfTheHost(reason) ?? new Refusal(reason);
+  const result = readAnswer(answer);
+  if (!(result instanceof Refusal)) return readValue(textOf(result));
+  // Only a program gives codes.
+  throw result.code === undefined ? (refusalOfTheHost(result.message) ?? result) : result;
 }
 
 export function refusalOfTheHost(reason: string): CallError | undefined {

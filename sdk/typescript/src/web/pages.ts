@@ -1,6 +1,7 @@
 // Pages of events, as crates/replication/wire/src/stream.rs defines them. Each cursor has a digest of all earlier events.
 
-import { concat, digest, Reader, sized, startsWith, u64, utf8, variant } from "./borsh.js";
+import { startsWith } from "../answer.js";
+import { concat, digest, Reader, sized, u64, utf8, variant } from "./borsh.js";
 import { CallError } from "./errors.js";
 import { errorOf, refusalOfTheHost } from "./outcomes.js";
 import { MARK } from "./wire.js";

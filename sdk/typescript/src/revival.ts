@@ -1,7 +1,7 @@
-// In JSON, a date is text as in RFC 3339. Only a schema knows which texts are dates. Standard Schema does not
-// show the parts of a schema, so its issues say where it expects them.
+// In JSON, a date is text as in RFC 3339, and bytes are {"base64": "..."}. Only a schema knows which values are
+// dates or bytes. Standard Schema does not show the parts of a schema, so its issues say where it expects them.
 
-import { fieldOf, type Fields, type Path } from "./fields.js";
+import { fieldOf, type Fields, hasFields, type Path } from "./fields.js";
 
 export interface Issue {
   readonly message: string;
@@ -17,10 +17,10 @@ interface DetailedIssue extends Issue {
 /** A time needs its offset, since replica and client may be in different zones. */
 const DATE = /^((?:\d{4}|[+-]\d{6})-\d\d-(\d\d))(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/i;
 
-/** Replaces the texts in `holder.value` at which the issues ask for dates. False if there is none. */
-export function reviveDates(holder: { value: unknown }, issues: readonly Issue[]): boolean {
-  const found = issues.flatMap((issue) => datesFor(issue, holder, ["value"]));
-  for (const { parent, key, date } of found) parent[key] = date;
+/** Replaces the parts of `holder.value` at which the issues ask for dates or bytes. False if there is none. */
+export function revive(holder: { value: unknown }, issues: readonly Issue[]): boolean {
+  const found = issues.flatMap((issue) => revivalsFor(issue, holder, ["value"]));
+  for (const { parent, key, value } of found) parent[key] = value;
   return found.length > 0;
 }
 
@@ -35,21 +35,37 @@ export function pathOf({ path = [] }: Issue): Path {
 interface Found {
   parent: Fields;
   key: PropertyKey;
-  date: Date;
+  value: Date | Uint8Array;
 }
 
-function datesFor(issue: DetailedIssue, root: unknown, base: Path): Found[] {
+function revivalsFor(issue: DetailedIssue, root: unknown, base: Path): Found[] {
   const path = [...base, ...pathOf(issue)];
   if (Array.isArray(issue.errors) && issue.errors.every(Array.isArray)) {
-    const options = (issue.errors as Issue[][]).map((all) => all.map((each) => datesFor(each, root, path)));
+    const options = (issue.errors as Issue[][]).map((all) =>
+      all.map((each) => revivalsFor(each, root, path)),
+    );
     return options.find((option) => option.every((found) => found.length > 0))?.flat() ?? [];
   }
   const key = path.pop() ?? "";
   const parent = path.reduce(fieldOf, root);
   // For `Date | null`, ArkType expects "an object or null".
   const mayBeDate = expectsDate(issue) || issue.expected === "an object or null";
-  const date = mayBeDate && parseDate(fieldOf(parent, key));
-  return date ? [{ parent: parent as Fields, key, date }] : [];
+  const given = fieldOf(parent, key);
+  const value = (mayBeDate ? parseDate(given) : undefined) ?? parseBytes(given, issue);
+  return value ? [{ parent: parent as Fields, key, value }] : [];
+}
+
+/** Text counts as its UTF-8, since the words of a command are text. */
+function parseBytes(value: unknown, { expected }: DetailedIssue): Uint8Array | undefined {
+  if (typeof value === "string")
+    return typeof expected === "string" && /Uint8Array|Buffer/.test(expected)
+      ? Buffer.from(value)
+      : undefined;
+  const text = hasFields(value) && Object.keys(value).length === 1 && fieldOf(value, "base64");
+  if (typeof text !== "string") return undefined;
+  const bytes = Buffer.from(text, "base64");
+  // `Buffer` skips the characters that are not Base64.
+  return bytes.toBase64() === text ? bytes : undefined;
 }
 
 function parseDate(value: unknown): Date | undefined {
