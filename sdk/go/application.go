@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"unicode/utf8"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
@@ -19,7 +20,7 @@ import (
 // OK is the reply of a command that has no result.
 const OK = "ok"
 
-const protocolVersion = 5
+const protocolVersion = 6
 
 // rules are those that this SDK follows. A host without one of them may replay a log whose commands
 // gave other results.
@@ -123,17 +124,13 @@ func (a *Application) Run() {
 	}
 }
 
-// Handler executes a command, given the words after the verb. The reply may hold any bytes.
+// Handler executes a command, given the words after the verb. Its text is a result, whichever way it
+// begins. It must be UTF-8; bytes are the result of a handler of [Handle].
 //
-// An error that is or wraps a [Refusal] becomes the reply. Any other error, and any panic, goes to the log of
+// An error that is or wraps a [Refusal] refuses the command. Any other error, and any panic, goes to the log of
 // the replica, and the client gets a fault. Earlier writes stay in all cases, unless the
 // application is atomic.
 type Handler func(ctx *Context, args []string) (reply string, err error)
-
-// Refusal is an error for the caller, which gets the reply "error: " and this text.
-type Refusal string
-
-func (r Refusal) Error() string { return string(r) }
 
 func (a *Application) serve(ctx context.Context, address string) error {
 	a.started = true
@@ -155,19 +152,21 @@ func (a *Application) execute(run *stream.Run) (*pb.Step, error) {
 		return a.readSample(handler.Sample)
 	case *pb.Start_Raw:
 		reply, err := a.fallback(ctx, handler.Raw)
-		return orRefusal(replyWith(bytes.Clone(reply)), err)
+		return orRefusal(endWithData(reply), err)
 	default:
 		return orRefusal(a.handlers[run.Start.GetCommand()](ctx, run.Start))
 	}
 }
 
-func replyWith(reply []byte) *pb.Step { return &pb.Step{End: &pb.Step_Reply{Reply: reply}} }
+func endWithOK() *pb.Step { return &pb.Step{End: &pb.Step_Reply{Reply: []byte(OK)}} }
 
-func orRefusal(last *pb.Step, err error) (*pb.Step, error) {
-	if refusal, ok := errors.AsType[Refusal](err); ok {
-		return replyWith([]byte("error: " + refusal)), nil
+func endWithData(data []byte) *pb.Step { return &pb.Step{End: &pb.Step_Data{Data: bytes.Clone(data)}} }
+
+func endWithText(text string) (*pb.Step, error) {
+	if !utf8.ValidString(text) {
+		return nil, errors.New("the result is a string that is not UTF-8; return []byte from a handler of Handle")
 	}
-	return last, err
+	return &pb.Step{End: &pb.Step_Text{Text: text}}, nil
 }
 
 func (a *Application) addCommand(command *pb.Command, handler Handler) {
@@ -175,7 +174,10 @@ func (a *Application) addCommand(command *pb.Command, handler Handler) {
 	a.declaration.Commands = append(a.declaration.Commands, command)
 	a.handlers = append(a.handlers, func(ctx *Context, start *pb.Start) (*pb.Step, error) {
 		reply, err := handler(ctx, start.Arguments)
-		return replyWith([]byte(reply)), err
+		if err != nil {
+			return nil, err
+		}
+		return endWithText(reply)
 	})
 }
 

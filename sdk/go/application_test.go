@@ -36,7 +36,7 @@ func TestAMistakeFailsOnlyItsCommand(t *testing.T) {
 		table = NewTable[any](app, "table")
 		h := serve(t, app, mistake, func(*Context) {})
 		h.failingTurn(`start {}`, want)
-		h.turn(`run: 1 start {command: 1}`, `run: 1 reply: "ok"`)
+		h.turn(`run: 1 start {command: 1}`, `run: 1 text: "ok"`)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestAnAbortUnwindsAHandlerThatRecoversAndSendsNothing(t *testing.T) {
 	h.turn(`start {}`, `operations {count: 1}`)
 	h.send(`turns {abort {}}`)
 	<-unwound
-	h.turn(`run: 1 start {command: 1}`, `run: 1 reply: "ok"`)
+	h.turn(`run: 1 start {command: 1}`, `run: 1 text: "ok"`)
 }
 
 func TestAHandlerThatHasWorkedAfterAnUnlockSendsTheNextOneAtOnce(t *testing.T) {
@@ -78,7 +78,7 @@ func TestAHandlerThatHasWorkedAfterAnUnlockSendsTheNextOneAtOnce(t *testing.T) {
 		mutex.Lock(ctx).Unlock()
 		time.Sleep(2 * time.Millisecond)
 	})
-	const preview, step = `previews {operations {unlock {}}}`, `steps {operations {unlock {}} reply: "ok"}`
+	const preview, step = `previews {operations {unlock {}}}`, `steps {operations {unlock {}} text: "ok"}`
 	for _, messages := range [][]string{{step}, {preview, step}} {
 		h.turn(`start {}`, `operations {lock {keys: ""}}`)
 		h.send(`turns {result {entries {}}}`)
@@ -107,7 +107,7 @@ func TestRunsThatWaitDoNotHoldUpOthers(t *testing.T) {
 	}
 	for run := runs - 1; run >= 0; run-- {
 		id := fmt.Sprint("run: ", run)
-		h.turn(id+` result {entries {}}`, id+` operations {unlock {}} reply: "ok"`)
+		h.turn(id+` result {entries {}}`, id+` operations {unlock {}} text: "ok"`)
 	}
 	h.send(`snapshot {}`)
 	if got := h.receive(); string(got.Memory.GetSnapshot()) != fmt.Sprint(runs) {
@@ -136,7 +136,7 @@ func TestRunReturnsWhileACommandHangs(t *testing.T) {
 		process, output := startProcess(t, address)
 		h.accept()
 		h.send(`turns {start {raw: ""}}`)
-		h.turn(`run: 1 start {}`, `run: 1 reply: "ok"`)
+		h.turn(`run: 1 start {}`, `run: 1 text: "ok"`)
 		end(h, process.Process)
 		if err := process.Wait(); err != nil || output.String() != "cleaned up\n" {
 			t.Errorf("%s: got %q, %v", name, output, err)

@@ -17,8 +17,8 @@ import (
 // The usage is the verb. As words, required fields then precede optional ones, in the order of the struct.
 // To let a last slice take all remaining words, give a word for each field, in order: "tag SLOT WORD...".
 //
-// The result is JSON, in which a nil slice or map is an empty one. But a string is the reply itself, unless
-// it begins with "error: ", and struct{} gives [OK].
+// The result is JSON, in which a nil slice or map is an empty one. But a string or a []byte is the reply
+// itself, and struct{} gives [OK].
 //
 // The tag `description:"..."` documents a field. A type with the method JSONSchema() string states its own
 // schema, such as `{"enum": ["stalls", "circle"]}`. Handle panics if a type has no JSON form.
@@ -35,7 +35,7 @@ func Handle[A, R any](app *Application, usage string, handler func(ctx *Context,
 			return nil, Refusal(err.Error())
 		}
 		if start.OnlyDecodes {
-			return replyWith([]byte(OK)), nil
+			return endWithOK(), nil
 		}
 		result, err := handler(ctx, args)
 		if err != nil {
@@ -101,12 +101,11 @@ func (c *Command) editable() *pb.Command {
 func endWith[R any](result *R) (*pb.Step, error) {
 	switch result := any(result).(type) {
 	case *string:
-		// As a reply, such a text would be a refusal.
-		if !strings.HasPrefix(*result, "error: ") {
-			return replyWith([]byte(*result)), nil
-		}
+		return endWithText(*result)
+	case *[]byte:
+		return endWithData(*result), nil
 	case *struct{}:
-		return replyWith([]byte(OK)), nil
+		return endWithOK(), nil
 	}
 	encoded, err := jsonvalue.Marshal(*result)
 	if err != nil {

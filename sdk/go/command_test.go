@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 	"uuid"
+
+	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 )
 
 type tier string
@@ -207,4 +209,21 @@ func TestAFailureNamesItsType(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+func TestBytesAndDecimalsAreReadInTwoFormsAndWrittenInOne(t *testing.T) {
+	type bill struct {
+		Scans [][]byte
+		Total *json.Number `json:",string"`
+	}
+	app := NewNonAtomic("test")
+	Handle(app, "a", echo[struct{ Bill bill }])
+	expectJSON(t, app.schemas.Named()["bill"], "{'additionalProperties':false,'properties':{'Scans':{'items':"+
+		"{'contentEncoding':'base64','format':'byte','type':'string'},'type':'array'},'Total':{'anyOf':"+
+		"[{'format':'decimal','type':'string'},{'type':'null'}]}},'required':['Scans'],'type':'object'}")
+	h := serve(t, app)
+	h.send(`turns {start {typed_arguments: '{"Bill": {"Scans": [{"base64": "/w=="}, "AA=="], "Total": 10.5}}'}}`)
+	expectJSON(t, h.step().GetResult(), "{'Bill':{'Scans':['/w==','AA=='],'Total':'10.5'}}")
+	sent, _ := jsonvalue.MarshalArguments(map[string]any{"bill": bill{Scans: [][]byte{{255}, nil}}})
+	expectJSON(t, string(sent), "{'bill':{'Scans':[{'base64':'/w=='},{'base64':''}],'Total':null}}")
 }

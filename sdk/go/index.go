@@ -1,6 +1,7 @@
 package smrcloud
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"reflect"
@@ -8,6 +9,9 @@ import (
 	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
 	"github.com/smrcloud/smrcloud/sdk/go/internal/pb"
 )
+
+// leastValue is the JSON that only null precedes.
+const leastValue = "false"
 
 // Index has the rows of a table, sorted by some of their fields and then by key.
 type Index[V any] struct {
@@ -20,12 +24,12 @@ type Index[V any] struct {
 // Index declares an index over fields such as "name" or "address.city", by their names in JSON or in Go. It
 // panics if V has no such field. The host refuses it unless the application is atomic.
 //
-// A row in which one of the fields is nil or omitted is not in the index.
+// A field that a stored row lacks counts as the value that Go reads there: its zero value, or nil.
 func (t *Table[V]) Index(name string, fields ...string) *Index[V] {
 	t.app.requireNotStarted()
 	table := t.app.declaration.Containers[t.container.index]
 	index := &Index[V]{table: t, position: uint32(len(table.Indexes)), declared: &pb.Index{Name: name}}
-	for _, path := range fields {
+	for position, path := range fields {
 		field, err := jsonvalue.FindLeaf(reflect.TypeFor[V](), path)
 		if err != nil {
 			index.fail(err)
@@ -33,12 +37,18 @@ func (t *Table[V]) Index(name string, fields ...string) *Index[V] {
 		index.fields = append(index.fields, field)
 		index.declared.Fields = append(index.declared.Fields, field.Pointer)
 		index.declared.Orders = append(index.declared.Orders, orderOf(field))
+		for _, found := range field.Defaults() {
+			declared := &pb.Default{Field: uint32(position), Depth: uint32(found.Depth), Value: found.Value}
+			declared.ReplacesNull = found.ReplacesNull
+			index.declared.Defaults = append(index.declared.Defaults, declared)
+		}
 	}
 	table.Indexes = append(table.Indexes, index.declared)
 	return index
 }
 
-// UniqueIndex is [Table.Index], but a command is refused if two rows agree in all these fields at its end.
+// UniqueIndex is [Table.Index], but a command is refused if two rows agree in all these fields at its end,
+// and none of them is nil.
 func (t *Table[V]) UniqueIndex(name string, fields ...string) *Index[V] {
 	index := t.Index(name, fields...)
 	index.declared.Unique = true
@@ -50,8 +60,8 @@ func (i *Index[V]) Get(ctx *Context, values ...any) []Match[V] {
 	return i.Where(values...).Page(ctx, nil).Rows
 }
 
-// Where begins a query for the rows whose first fields have these values. It panics if a value has not the
-// type of its field.
+// Where begins a query for the rows whose first fields have these values, which may be nil. It panics if a
+// value has not the type of its field.
 func (i *Index[V]) Where(values ...any) Query[V] {
 	query := Query[V]{index: i}
 	for _, value := range values {
@@ -73,16 +83,16 @@ type Query[V any] struct {
 	isBackward         bool
 }
 
-// From leaves out the rows in which the next field, after those of [Index.Where], is below start. A nil
-// pointer is no bound.
+// From leaves out the rows in which the next field, after those of [Index.Where], is nil or below start.
+// A nil pointer is no bound.
 func (q Query[V]) From(start any) Query[V] {
-	q.start = q.encodeBound(start)
+	q.start = cmp.Or(q.encodeBound(start), new(leastValue))
 	return q
 }
 
-// Before leaves out the rows in which the next field is end or above. A nil pointer is no bound.
+// Before leaves out the rows in which the next field is nil, end or above. A nil pointer is no bound.
 func (q Query[V]) Before(end any) Query[V] {
-	q.end = q.encodeBound(end)
+	q.start, q.end = cmp.Or(q.start, new(leastValue)), q.encodeBound(end)
 	return q
 }
 

@@ -1,6 +1,7 @@
 package smrcloud
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/big"
 	"strings"
@@ -61,7 +62,6 @@ func TestAWrongFieldOrValueOfAnIndexIsNamed(t *testing.T) {
 		`no field "citty"; it has ["town/city"]`: func() { stays.Index("by", "home.citty") },
 		`no field "Year"`:                        func() { stays.Index("by", "Admitted.Year") },
 		`"Scores" is not stored as text`:         func() { stays.Index("by", "Scores") },
-		`"Paid" omits its zero value`:            func() { stays.Index("by", "Paid") },
 		`time.Time, not string`:                  func() { stays.Index("by", "Admitted").Where("2027") },
 		`careLevel, not int`:                     func() { stays.Index("by", "Care").Where(256) },
 		`more fields than the index has`:         func() { stays.Index("by", "Care").Where(1).From(2) },
@@ -82,10 +82,43 @@ func TestTheDeclarationHasTheSchemaOfRowsAndTheGreatestAgeOfEvents(t *testing.T)
 	indexed, aging := New("test"), New("test")
 	NewTable[stay](indexed, "stays").Index("by", "Care")
 	NewStream[int](aging, "log", StreamOptions{}).MaxAge(time.Minute)
-	if got := indexed.declaration; got.Version != 5 || !strings.Contains(*got.Containers[0].RowSchema, "#/$defs/stay") {
+	if got := indexed.declaration; got.Version != 6 || !strings.Contains(*got.Containers[0].RowSchema, "#/$defs/stay") {
 		t.Errorf("got %v", got)
 	}
-	if got := aging.declaration; got.Version != 5 || got.Containers[0].Stream.GetAgeMsMax() != 60_000 {
+	if got := aging.declaration; got.Version != 6 || got.Containers[0].Stream.GetAgeMsMax() != 60_000 {
 		t.Errorf("got %v", got)
+	}
+}
+
+type ticket struct {
+	Status string
+	Opened time.Time
+	Stay   stay
+}
+
+func (t *ticket) UnmarshalJSON(text []byte) error {
+	type plain ticket
+	t.Status, t.Opened = "open", time.Unix(1, 0)
+	return json.Unmarshal(text, (*plain)(t))
+}
+
+func TestAnIndexDeclaresWhatIsReadFromARowWithoutItsField(t *testing.T) {
+	tickets := NewTable[ticket](New("test"), "tickets")
+	for path, want := range map[string]string{
+		"Status":             `[0 "open" true]`,
+		"Opened":             `[0  true]`,
+		"Stay.Paid":          `[0 false true 1 false true]`,
+		"Stay.Admitted":      `[0 "0001-01-01T00:00:00Z" true 1 "0001-01-01T00:00:00Z" true]`,
+		"Stay.Previous.Case": `[2 "0" true]`,
+		"Stay.Owed":          `[]`,
+		"Stay.Scores.pain":   `[]`,
+	} {
+		var got []any
+		for _, found := range tickets.Index("by", path).declared.Defaults {
+			got = append(got, found.Depth, found.GetValue(), found.ReplacesNull)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, want %s", path, got, want)
+		}
 	}
 }

@@ -41,7 +41,7 @@ func (a *Application) readSample(sample *pb.Sample) (*pb.Step, error) {
 		converted.Entries = append(converted.Entries, again)
 	}
 	if !sample.EncodesAgain {
-		return replyWith([]byte(OK)), nil
+		return endWithOK(), nil
 	}
 	return &pb.Step{End: &pb.Step_Converted{Converted: converted}}, nil
 }

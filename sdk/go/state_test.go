@@ -27,7 +27,7 @@ func TestEachCallIsOneOperationWithItsOwnCopyOfTheValue(t *testing.T) {
 	h.turn(`start {}`, `operations {lock {keys: "k"}}`)
 	h.turn(`result {entries {value: "v"}}`, `operations: [{write {key: "k" value: "v"}},
 		{write {key: "k" value: ""}}, {write {key: "k"}}, {unlock {}}, {scan {end: "" limit: 0}}]`)
-	h.turn(`result {}`, `operations {spawn {words: "a" delay_ms: 0}} reply: "ok"`)
+	h.turn(`result {}`, `operations {spawn {words: "a" delay_ms: 0}} text: "ok"`)
 }
 
 func TestACellStartsWithItsFirstValueAndRefusesAnotherType(t *testing.T) {
@@ -55,7 +55,7 @@ func TestATimeoutCountsFromTheDecisionAndKeepsTheLock(t *testing.T) {
 	})
 	h.turn(`start {decided_ms: 5 now_ms: 9000}`, `operations {lock {keys: ""}}`)
 	h.turn(`result {entries {}}`, `operations {wait {until_ms: 1005}}`)
-	h.turn(`result {}`, `operations {notify: ""} reply: "ok"`)
+	h.turn(`result {}`, `operations {notify: ""} text: "ok"`)
 }
 
 func TestAnEntryOrContextIsRefusedAfterItsEnd(t *testing.T) {

@@ -19,6 +19,7 @@ type Stream[V any] struct {
 // application is atomic.
 func NewStream[V any](app *Application, name string, options StreamOptions) *Stream[V] {
 	stream := &pb.Stream{Readable: options.Readable, UntilAcknowledged: options.UntilAcknowledged}
+	stream.DropsUnacknowledged = options.DropsUnacknowledged
 	if options.MaxBytes != 0 {
 		stream.BytesMax = &options.MaxBytes
 	}
@@ -59,9 +60,11 @@ func (s *Stream[V]) Append(ctx *Context, value V) {
 type StreamOptions struct {
 	// Readable lets clients subscribe and consume.
 	Readable bool
-	// UntilAcknowledged keeps each event until the stream has a consumer, and all consumers have acknowledged
-	// the event. While such events fill the stream, a command that appends is refused. It needs Readable.
+	// UntilAcknowledged also keeps each event until the stream has a consumer. It needs Readable.
 	UntilAcknowledged bool
+	// DropsUnacknowledged lets MaxBytes and [Stream.MaxAge] drop events that a consumer has not acknowledged.
+	// Otherwise they stay, and a command that appends is refused while they fill the stream.
+	DropsUnacknowledged bool
 	// MaxBytes limits the events that the stream keeps. It is at least 1,024, or 0 for 16 MiB.
 	MaxBytes uint64
 }

@@ -82,7 +82,7 @@ func TestAWriteKeepsTheUnknownFieldsOfItsKeyOrFails(t *testing.T) {
 			if c.want == "" {
 				h.failingTurn(read, "the stored field `new` has moved")
 			} else {
-				h.turn(read, fmt.Sprintf(`operations {write {key: "k" value: %q}} reply: "ok"`, c.want))
+				h.turn(read, fmt.Sprintf(`operations {write {key: "k" value: %q}} text: "ok"`, c.want))
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func TestARowWithAnUnknownFieldIsReplacedButNotMoved(t *testing.T) {
 	h := serve(t, app, moveTo("k"), moveTo("other"))
 	const read = `result {entries {value: '{"bed":1,"new":1}'}}`
 	h.turn(`start {}`, `operations {read: "k"}`)
-	h.turn(read, `operations: [{write {key: "k"}}, {write {key: "k" value: '{"bed":1}'}}] reply: "ok"`)
+	h.turn(read, `operations: [{write {key: "k"}}, {write {key: "k" value: '{"bed":1}'}}] text: "ok"`)
 	h.turn(`run: 1 start {command: 1}`, `run: 1 operations {read: "k"}`)
 	h.failingTurn(`run: 1 `+read, "deletes a row with the stored field `new`")
 }

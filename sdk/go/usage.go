@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/smrcloud/smrcloud/sdk/go/internal/jsonvalue"
@@ -13,6 +14,8 @@ import (
 var (
 	camelHump  = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 	notInUsage = regexp.MustCompile(`[^\pL\pN_-]`)
+	// plainResults are not sent as JSON.
+	plainResults = []reflect.Type{reflect.TypeFor[string](), reflect.TypeFor[[]byte](), reflect.TypeFor[struct{}]()}
 )
 
 // declareTyped derives the usage and the schemas of a command from the types of its handler.
@@ -37,7 +40,7 @@ func declareTyped(schemas *jsonvalue.Schemas, usage string, args, result reflect
 		}
 		declared.Parameters = append(declared.Parameters, &pb.Parameter{Name: field.Name, Schema: schema})
 	}
-	if result != reflect.TypeFor[string]() && result != reflect.TypeFor[struct{}]() {
+	if !slices.Contains(plainResults, result) {
 		if declared.ResultSchema, err = schemas.Of(result); err != nil {
 			return nil, fmt.Errorf("the result: %w", err)
 		}
@@ -78,5 +81,5 @@ func parameterSchema(schemas *jsonvalue.Schemas, word string, field jsonvalue.Fi
 	} else if strings.HasPrefix(word, "[") != field.IsOptional {
 		return "", fmt.Errorf("%s needs brackets if and only if the field %q is optional", word, field.Name)
 	}
-	return schemas.OfField(field)
+	return schemas.OfParameter(field)
 }

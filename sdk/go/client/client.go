@@ -54,14 +54,14 @@ func New(gateway string) (*Client, error) {
 	}, nil
 }
 
-// Call is [Client.Do] for a verb and its arguments. A reply that begins with "error: " is a [Refusal].
+// Call is [Client.Do] for a verb and its arguments. If the command is refused, the error is a [Refusal].
 func (c *Client) Call(ctx context.Context, words ...string) (string, error) {
 	reply, err := c.Do(ctx, Request{Words: words})
 	if err != nil {
 		return "", err
 	}
 	if reply.Refused {
-		return "", Refusal(strings.TrimPrefix(string(reply.Bytes), "error: "))
+		return "", Refusal(strings.TrimPrefix(string(reply.Bytes), "error: ")).WithCode(reply.RefusalCode)
 	}
 	return string(reply.Bytes), nil
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -51,7 +52,29 @@ func (c Code) isLasting() bool {
 	return slices.Contains([]Code{NoStream, Trimmed, Diverged, Unauthorized, Forbidden, Invalid, NotFound}, c)
 }
 
-// Refusal is the reason in a reply that begins with "error: ".
+// Refusal is the reason for which the application has refused a command. Find it with [errors.AsType], since
+// a refusal with a code wraps it.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
+
+// WithCode returns the error of a refusal with this code of the application. An empty code is none.
+func (r Refusal) WithCode(code string) error {
+	if code == "" {
+		return r
+	}
+	return codedRefusal{r, code}
+}
+
+// RefusalCode returns the application's own code of a [Refusal], or "" for any other error.
+func RefusalCode(err error) string {
+	coded, _ := errors.AsType[codedRefusal](err)
+	return coded.code
+}
+
+type codedRefusal struct {
+	Refusal
+	code string
+}
+
+func (c codedRefusal) Unwrap() error { return c.Refusal }

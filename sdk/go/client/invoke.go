@@ -31,7 +31,7 @@ func (c *Client) Invoke(ctx context.Context, verb string, arguments, result any,
 	reply, failure := c.send(ctx, keyed.key(), namedCall{verb, object})
 	switch {
 	case failure != nil && failure.Code == refused:
-		return Refusal(failure.Err.Error())
+		return failure.Err
 	case failure != nil:
 		return failure
 	case result == nil:

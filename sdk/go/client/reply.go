@@ -17,8 +17,10 @@ const maxResponseBytes = 8 << 20
 // Reply is the answer of the application.
 type Reply struct {
 	Bytes []byte `json:"reply_base64"`
-	// Refused is true if Bytes begins with "error: ".
+	// Refused is true for a refusal. Bytes has "error: " and the reason then, but a result may begin alike.
 	Refused bool `json:"refused"`
+	// RefusalCode is the application's own code of a refusal, if it gave one.
+	RefusalCode string `json:"refusal_code"`
 	// Proof is the document for [github.com/smrcloud/smrcloud/sdk/go/proof.Verify], if the request asked.
 	Proof json.RawMessage `json:"proof"`
 }
@@ -43,11 +45,15 @@ func readReply(response *http.Response, call call) (*Reply, *Error) {
 // failureIn returns nil unless the body is an error of a gateway.
 func failureIn(body []byte) *Error {
 	var failure struct {
-		Code     Code   `json:"code"`
-		Sentence string `json:"error"`
+		Code        Code   `json:"code"`
+		Sentence    string `json:"error"`
+		RefusalCode string `json:"refusal_code"`
 	}
 	if json.Unmarshal(body, &failure) != nil || failure.Code == "" {
 		return nil
+	}
+	if failure.Code == refused {
+		return &Error{Code: refused, Err: Refusal(failure.Sentence).WithCode(failure.RefusalCode)}
 	}
 	return &Error{Code: failure.Code, Err: errors.New(failure.Sentence)}
 }

@@ -4,6 +4,7 @@
 package proof
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,8 @@ import (
 	"slices"
 
 	bls "github.com/cloudflare/circl/ecc/bls12381"
+
+	"github.com/smrcloud/smrcloud/sdk/go/client"
 )
 
 var (
@@ -29,7 +32,8 @@ type Service struct {
 	Key string `json:"service_key"`
 }
 
-// Verify returns the reply that a JSON document proves.
+// Verify returns the result that a JSON document proves. If it proves a refusal, the error is a
+// [client.Refusal].
 //
 // A proof names the client, session and number of a command, and not its text. So it does not show that the
 // reply belongs to a certain call, or that it is recent.
@@ -114,7 +118,17 @@ func answerOf(outcome []byte) ([]byte, error) {
 	if uint64(binary.LittleEndian.Uint32(outcome[1:])) != uint64(len(answer)) {
 		return nil, ErrNoAnswer
 	}
-	return answer, nil
+	return resultOf(answer)
+}
+
+// resultOf removes the mark of a result that would otherwise look like a refusal, or like a marked result.
+func resultOf(answer []byte) ([]byte, error) {
+	refusal, isRefusal := bytes.CutPrefix(answer, []byte("error: "))
+	if !isRefusal {
+		return bytes.TrimPrefix(answer, []byte("\xffresult\xff")), nil
+	}
+	reason, code, _ := bytes.Cut(refusal, []byte{0xff})
+	return nil, client.Refusal(reason).WithCode(string(code))
 }
 
 func hash(parts ...[]byte) []byte {

@@ -9,14 +9,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/smrcloud/smrcloud/sdk/go/client"
 	"github.com/smrcloud/smrcloud/sdk/go/proof"
 )
 
 type vector struct {
 	proof.Service
-	Name  string
-	Proof json.RawMessage
-	Reply *string
+	Name    string
+	Proof   json.RawMessage
+	Reply   *string
+	Refused bool
+	Code    string `json:"refusal_code"`
 }
 
 func vectors(t *testing.T) (all []vector) {
@@ -30,6 +33,13 @@ func vectors(t *testing.T) (all []vector) {
 func TestEachProofOfTheKitGetsItsVerdict(t *testing.T) {
 	for _, v := range vectors(t) {
 		reply, err := proof.Verify(v.Proof, v.Service)
+		refusal, isRefused := errors.AsType[client.Refusal](err)
+		if isRefused != v.Refused || client.RefusalCode(err) != v.Code {
+			t.Errorf("%s: got %v with the code %q", v.Name, err, client.RefusalCode(err))
+		}
+		if isRefused {
+			reply, err = []byte("error: "+refusal), nil
+		}
 		if (err == nil) != (v.Reply != nil) || err == nil && hex.EncodeToString(reply) != *v.Reply {
 			t.Errorf("%s: got %x, %v", v.Name, reply, err)
 		}

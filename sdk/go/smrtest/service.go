@@ -72,8 +72,9 @@ func (s *Service) Invoke(verb string, arguments, result any) error {
 		s.t.Fatalf("cannot call %q: %v", verb, err)
 	}
 	s.requireWord("verb", verb)
-	reply := s.replyOf([]string{verb, string(object)}, s.exchange(fmt.Sprintf("!named %s %s", verb, object)))
-	if err := refusalIn(reply); err != nil || result == nil {
+	outcome := s.exchange(fmt.Sprintf("!named %s %s", verb, object))
+	reply := s.replyOf([]string{verb, string(object)}, outcome)
+	if err := outcome.refusal(); err != nil || result == nil {
 		return err
 	}
 	if err := jsonvalue.Unmarshal([]byte(reply), result); err != nil {
@@ -89,7 +90,7 @@ func (s *Service) Release(arguments ...string) error {
 	for _, argument := range arguments {
 		s.requireWord("argument", argument)
 	}
-	return refusalIn(s.exchange("!release " + strings.Join(arguments, " ")).Reply)
+	return s.exchange("!release " + strings.Join(arguments, " ")).refusal()
 }
 
 // Send returns the outcome of a verb and its arguments.
@@ -113,7 +114,7 @@ func (s *Service) SendTogether(commands ...[]string) []Outcome {
 		arrays = append(arrays, s.arrayOf(words))
 	}
 	report := s.ask("!together [" + strings.Join(arrays, ",") + "]")
-	return append(report.Beside, report.Outcome)[:len(commands)]
+	return outcomesOf(append(report.Beside, report.reported))[:len(commands)]
 }
 
 // Interleave also runs each later command beside itself and beside the last ones, on a copy of the state.
@@ -178,9 +179,33 @@ type Parked struct {
 
 // Outcome is a reply, a fault, or the fact that the command waits on a condition.
 type Outcome struct {
-	Reply string `json:"reply"`
-	Fault string `json:"fault"`
-	Waits bool   `json:"waits"`
+	// Reply has the bytes of the result, or "error: " and the reason of a refusal.
+	Reply       string `json:"reply"`
+	Fault       string `json:"fault"`
+	Waits       bool   `json:"waits"`
+	Refused     bool   `json:"refused"`
+	RefusalCode string `json:"refusal_code"`
+}
+
+func (o Outcome) refusal() error {
+	if !o.Refused {
+		return nil
+	}
+	return client.Refusal(strings.TrimPrefix(o.Reply, "error: ")).WithCode(o.RefusalCode)
+}
+
+// reported is an outcome with the bytes of its reply, which need not be UTF-8.
+type reported struct {
+	Outcome
+	Bytes []byte `json:"reply_base64"`
+}
+
+func outcomesOf(all []reported) (outcomes []Outcome) {
+	for _, each := range all {
+		each.Reply = string(each.Bytes)
+		outcomes = append(outcomes, each.Outcome)
+	}
+	return outcomes
 }
 
 func (s *Service) replyOf(words []string, outcome Outcome) string {
@@ -207,23 +232,16 @@ func (s *Service) requireWord(what, word string) {
 	}
 }
 
-func refusalIn(reply string) error {
-	if reason, ok := strings.CutPrefix(reply, "error: "); ok {
-		return client.Refusal(reason)
-	}
-	return nil
-}
-
 func (s *Service) exchange(line string) Outcome {
 	s.t.Helper()
-	return s.ask(line).Outcome
+	return outcomesOf([]reported{s.ask(line).reported})[0]
 }
 
 // report is a line of `smrcloud try --json`.
 type report struct {
-	Outcome
+	reported
 	Caller                 string
-	Beside, Woken          []Outcome
+	Beside, Woken          []reported
 	Parked                 []Parked
 	Events                 []struct{ Stream, JSON string }
 	Anomalies              []struct{ Message string }
@@ -243,7 +261,7 @@ func (s *Service) ask(line string) report {
 	if len(report.Differences) > 0 {
 		s.t.Fatalf("two replicas differ after %.200s:\n%s", line, strings.Join(report.Differences, "\n"))
 	}
-	s.woken = append(s.woken, report.Woken...)
+	s.woken = append(s.woken, outcomesOf(report.Woken)...)
 	s.parked = append(s.parked, report.Parked...)
 	for _, event := range report.Events {
 		s.events[event.Stream] = append(s.events[event.Stream], event.JSON)

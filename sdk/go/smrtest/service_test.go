@@ -132,7 +132,7 @@ func TestCommandsThatInterfereSideBySideFailTheTest(t *testing.T) {
 func TestEachCommittedEventIsSeenOnce(t *testing.T) {
 	service := smrtest.Start(t, stub, "atomic")
 	got := service.SendTogether([]string{"do", "emit 1", "emit 2"}, []string{"do", "emit 3", "refuse"})
-	if !slices.Equal(got, []smrtest.Outcome{{Reply: "ok"}, {Reply: "error: refused"}}) {
+	if !slices.Equal(got, []smrtest.Outcome{{Reply: "ok"}, {Reply: "error: refused", Refused: true}}) {
 		t.Errorf("got %+v", got)
 	}
 	for _, want := range [][]int{{1, 2}, nil} {

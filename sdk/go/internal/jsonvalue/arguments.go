@@ -10,12 +10,13 @@ import (
 	"strings"
 )
 
-// MarshalArguments is [Marshal] for the named arguments of a command: a struct, a map or nil.
+// MarshalArguments is [Marshal] for the named arguments of a command: a struct, a map or nil. It writes
+// []byte as {"base64": "..."}.
 func MarshalArguments(arguments any) ([]byte, error) {
 	if arguments == nil {
 		return []byte("{}"), nil
 	}
-	encoded, err := Marshal(arguments)
+	encoded, err := Marshal(arguments, bytesAsObjects)
 	if err == nil && encoded[0] != '{' {
 		return nil, fmt.Errorf("the arguments are a %T, and must be a struct or a map", arguments)
 	}
@@ -91,5 +92,5 @@ func memberType(t reflect.Type, name string) reflect.Type {
 }
 
 func decodeAs(t reflect.Type, text []byte) error {
-	return unmarshalWithNumbers(text, reflect.New(t).Interface())
+	return Unmarshal(text, reflect.New(t).Interface())
 }

@@ -14,29 +14,33 @@ type Leaf struct {
 	// Pointer is as in RFC 6901.
 	Pointer string
 	field   Field
+	// path ends with field, as it is declared.
+	path []step
+}
+
+// step is a member on the way to a leaf.
+type step struct {
+	Field
+	holder reflect.Type
 }
 
 var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 
 // FindLeaf follows a path such as "address.city" through structs and maps.
 func FindLeaf(t reflect.Type, path string) (leaf Leaf, err error) {
-	for step := range strings.SplitSeq(path, ".") {
-		if leaf.field, err = memberOf(pointee(t), step); err != nil {
+	for name := range strings.SplitSeq(path, ".") {
+		if leaf.field, err = memberOf(pointee(t), name); err != nil {
 			return leaf, err
 		}
+		leaf.path = append(leaf.path, step{leaf.field, pointee(t)})
 		t = leaf.field.Type
 		leaf.Pointer += "/" + pointerEscapes.Replace(leaf.field.Name)
 	}
-	omitsZero := leaf.field.IsOptional && (t.Kind() == reflect.Bool || isNumeric(t))
 	t = pointee(t)
 	leaf.field.Type = t
 	nests := slices.Contains([]reflect.Kind{reflect.Struct, reflect.Map, reflect.Array}, t.Kind())
 	if IsList(t) || nests && !hasOwnForm(t) {
 		return leaf, fmt.Errorf("the field %q is not stored as text, a number or a boolean", path)
-	}
-	if omitsZero {
-		return leaf, fmt.Errorf("the field %q omits its zero value, which no query would find; "+
-			"remove that option, or use a pointer", path)
 	}
 	return leaf, nil
 }
@@ -49,7 +53,7 @@ func (l Leaf) IsTime() bool {
 
 // IsNumberAsText reports whether the JSON is a number in quotes, as the usual libraries of decimals write it.
 func (l Leaf) IsNumberAsText() bool {
-	return (l.field.isQuoted || l.field.Type.Name() == "Decimal") && l.zero() == `"0"`
+	return l.field.isDecimal() || l.field.isQuoted && l.zero() == `"0"`
 }
 
 // Encode returns the JSON that the field has with this value. It takes a constant for a named type, and any

@@ -19,7 +19,7 @@ func UnmarshalExactly(stored []byte, target any, floatBits int) error {
 	if allNumbersFit(stored, floatBits) {
 		return json.Unmarshal(stored, target)
 	}
-	if err := Unmarshal(stored, target); err != nil {
+	if err := unmarshalRounding(stored, target); err != nil {
 		return err
 	}
 	// Only encoding/json knows which number went into which field, so compare with what it would write.
@@ -35,8 +35,17 @@ func UnmarshalExactly(stored []byte, target any, floatBits int) error {
 	return err
 }
 
-// Unmarshal is [UnmarshalExactly], except that a float takes the nearest value.
+// Unmarshal is [UnmarshalExactly], except that a float takes the nearest value. It also reads bytes as
+// {"base64": "..."}, and a decimal as a number.
 func Unmarshal(text []byte, target any) error {
+	text, err := inOwnForms(reflect.TypeOf(target), text)
+	if err != nil {
+		return err
+	}
+	return unmarshalRounding(text, target)
+}
+
+func unmarshalRounding(text []byte, target any) error {
 	if err := unmarshalWithNumbers(text, target); err != nil {
 		return err
 	}

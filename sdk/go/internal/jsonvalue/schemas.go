@@ -17,9 +17,17 @@ import (
 // others refer. The zero value is ready for use.
 type Schemas struct {
 	definitions map[string]object
-	names       map[reflect.Type]string
+	names       map[definition]string
 	// open has the types whose schemas are being derived.
 	open map[reflect.Type]bool
+	// isOfParameter is set while the schema of a parameter is being derived.
+	isOfParameter bool
+}
+
+// definition is a type, which has a second schema if parameters take further forms of it.
+type definition struct {
+	reflect.Type
+	isInput bool
 }
 
 type object = map[string]any
@@ -44,8 +52,10 @@ func (s *Schemas) Of(t reflect.Type) (string, error) {
 	return text(schema), err
 }
 
-// OfField is [Schemas.Of] with the tags of a field.
-func (s *Schemas) OfField(field Field) (string, error) {
+// OfParameter is [Schemas.Of] with the tags of a field, and with all forms that [Unmarshal] reads.
+func (s *Schemas) OfParameter(field Field) (string, error) {
+	s.isOfParameter = true
+	defer func() { s.isOfParameter = false }()
 	schema, err := s.ofField(field)
 	return text(schema), err
 }
@@ -75,7 +85,7 @@ func Standalone(t reflect.Type) *string {
 // ofType returns a map that the caller may change.
 func (s *Schemas) ofType(t reflect.Type) (object, error) {
 	if s.open == nil {
-		*s = Schemas{map[string]object{}, map[reflect.Type]string{}, map[reflect.Type]bool{}}
+		s.definitions, s.names, s.open = map[string]object{}, map[definition]string{}, map[reflect.Type]bool{}
 	}
 	if known, ok := wellKnown[t]; ok {
 		return maps.Clone(known), nil
@@ -83,24 +93,28 @@ func (s *Schemas) ofType(t reflect.Type) (object, error) {
 	if t.Name() == "" {
 		return s.derive(t)
 	}
-	if s.names[t] != "" || s.open[t] {
-		return s.refer(t), nil
+	named := definition{t, s.isOfParameter && hasOtherForms(t)}
+	if s.names[named] != "" || s.open[t] {
+		return s.refer(named), nil
 	}
 	s.open[t] = true
 	defer delete(s.open, t)
 	schema, err := s.derive(t)
-	if err != nil || s.names[t] == "" && schema["properties"] == nil {
+	if err != nil || s.names[named] == "" && schema["properties"] == nil {
 		return schema, err
 	}
-	reference := s.refer(t)
-	s.definitions[s.names[t]] = schema
+	reference := s.refer(named)
+	s.definitions[s.names[named]] = schema
 	return reference, nil
 }
 
-func (s *Schemas) refer(t reflect.Type) object {
+func (s *Schemas) refer(t definition) object {
 	base := notInName.ReplaceAllString(t.Name(), "")
 	if base == "" {
 		base = "Type"
+	}
+	if t.isInput {
+		base += "Input"
 	}
 	for name, number := base, 2; s.names[t] == ""; name, number = fmt.Sprint(base, number), number+1 {
 		if _, isTaken := s.definitions[name]; !isTaken {
@@ -111,6 +125,9 @@ func (s *Schemas) refer(t reflect.Type) object {
 }
 
 func (s *Schemas) derive(t reflect.Type) (object, error) {
+	if isDecimal(t) && !has[selfDescribed](t) {
+		return s.ofDecimal(), nil
+	}
 	if has[selfDescribed](t) || hasOwnForm(t) {
 		return ofMethods(t)
 	}
@@ -130,7 +147,7 @@ func (s *Schemas) derive(t reflect.Type) (object, error) {
 
 func (s *Schemas) ofSequence(t reflect.Type) (object, error) {
 	if t.Kind() == reflect.Slice && !IsList(t) {
-		return object{"type": "string", "contentEncoding": "base64"}, nil
+		return s.ofBytes(), nil
 	}
 	items, err := s.ofType(t.Elem())
 	schema := object{"type": "array", "items": items}
@@ -138,6 +155,24 @@ func (s *Schemas) ofSequence(t reflect.Type) (object, error) {
 		schema["minItems"], schema["maxItems"] = t.Len(), t.Len()
 	}
 	return schema, err
+}
+
+func (s *Schemas) ofBytes() object {
+	text := object{"type": "string", "contentEncoding": "base64", "format": "byte"}
+	wrapped := object{"type": "object", "properties": object{"base64": text}, "required": []string{"base64"}}
+	wrapped["format"], wrapped["additionalProperties"] = "binary", false
+	return s.orInput(text, wrapped)
+}
+
+func (s *Schemas) ofDecimal() object {
+	return s.orInput(object{"type": "string", "format": "decimal"}, object{"type": "number"})
+}
+
+func (s *Schemas) orInput(written, other object) object {
+	if s.isOfParameter {
+		return object{"anyOf": []object{written, other}}
+	}
+	return written
 }
 
 func (s *Schemas) ofMap(t reflect.Type) (object, error) {
@@ -185,6 +220,9 @@ func (s *Schemas) ofField(field Field) (object, error) {
 	}
 	if field.isQuoted {
 		schema = object{"type": "string"}
+		if field.isDecimal() {
+			schema = s.ofDecimal()
+		}
 		if field.Type.Kind() == reflect.Pointer {
 			schema = orNull(schema)
 		}
@@ -229,7 +267,11 @@ func ofScalar(t reflect.Type) (object, error) {
 }
 
 func orNull(schema object) object {
-	return object{"anyOf": []object{schema, {"type": "null"}}}
+	choices, isChoice := schema["anyOf"].([]object)
+	if !isChoice {
+		choices = []object{schema}
+	}
+	return object{"anyOf": append(choices, object{"type": "null"})}
 }
 
 func text(schema object) string {

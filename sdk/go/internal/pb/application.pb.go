@@ -1118,6 +1118,7 @@ type Index struct {
 	Fields        []string               `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
 	Unique        bool                   `protobuf:"varint,3,opt,name=unique,proto3" json:"unique,omitempty"`
 	Orders        []Index_Order          `protobuf:"varint,4,rep,packed,name=orders,proto3,enum=smrcloud.v1.Index_Order" json:"orders,omitempty"`
+	Defaults      []*Default             `protobuf:"bytes,5,rep,name=defaults,proto3" json:"defaults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1180,21 +1181,97 @@ func (x *Index) GetOrders() []Index_Order {
 	return nil
 }
 
+func (x *Index) GetDefaults() []*Default {
+	if x != nil {
+		return x.Defaults
+	}
+	return nil
+}
+
+type Default struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Field         uint32                 `protobuf:"varint,1,opt,name=field,proto3" json:"field,omitempty"`
+	Depth         uint32                 `protobuf:"varint,2,opt,name=depth,proto3" json:"depth,omitempty"`
+	Value         *string                `protobuf:"bytes,3,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	ReplacesNull  bool                   `protobuf:"varint,4,opt,name=replaces_null,json=replacesNull,proto3" json:"replaces_null,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Default) Reset() {
+	*x = Default{}
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Default) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Default) ProtoMessage() {}
+
+func (x *Default) ProtoReflect() protoreflect.Message {
+	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Default.ProtoReflect.Descriptor instead.
+func (*Default) Descriptor() ([]byte, []int) {
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Default) GetField() uint32 {
+	if x != nil {
+		return x.Field
+	}
+	return 0
+}
+
+func (x *Default) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
+}
+
+func (x *Default) GetValue() string {
+	if x != nil && x.Value != nil {
+		return *x.Value
+	}
+	return ""
+}
+
+func (x *Default) GetReplacesNull() bool {
+	if x != nil {
+		return x.ReplacesNull
+	}
+	return false
+}
+
 type Stream struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Readable          bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"`
-	UntilAcknowledged bool                   `protobuf:"varint,2,opt,name=until_acknowledged,json=untilAcknowledged,proto3" json:"until_acknowledged,omitempty"`
-	BytesMax          *uint64                `protobuf:"varint,3,opt,name=bytes_max,json=bytesMax,proto3,oneof" json:"bytes_max,omitempty"`
-	Allow             *Allow                 `protobuf:"bytes,4,opt,name=allow,proto3" json:"allow,omitempty"`
-	EventSchema       *string                `protobuf:"bytes,5,opt,name=event_schema,json=eventSchema,proto3,oneof" json:"event_schema,omitempty"`
-	AgeMsMax          *uint64                `protobuf:"varint,6,opt,name=age_ms_max,json=ageMsMax,proto3,oneof" json:"age_ms_max,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Readable            bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"`
+	UntilAcknowledged   bool                   `protobuf:"varint,2,opt,name=until_acknowledged,json=untilAcknowledged,proto3" json:"until_acknowledged,omitempty"`
+	BytesMax            *uint64                `protobuf:"varint,3,opt,name=bytes_max,json=bytesMax,proto3,oneof" json:"bytes_max,omitempty"`
+	Allow               *Allow                 `protobuf:"bytes,4,opt,name=allow,proto3" json:"allow,omitempty"`
+	EventSchema         *string                `protobuf:"bytes,5,opt,name=event_schema,json=eventSchema,proto3,oneof" json:"event_schema,omitempty"`
+	AgeMsMax            *uint64                `protobuf:"varint,6,opt,name=age_ms_max,json=ageMsMax,proto3,oneof" json:"age_ms_max,omitempty"`
+	DropsUnacknowledged bool                   `protobuf:"varint,7,opt,name=drops_unacknowledged,json=dropsUnacknowledged,proto3" json:"drops_unacknowledged,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1283,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[13]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1296,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{13}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Stream) GetReadable() bool {
@@ -1264,6 +1341,13 @@ func (x *Stream) GetAgeMsMax() uint64 {
 	return 0
 }
 
+func (x *Stream) GetDropsUnacknowledged() bool {
+	if x != nil {
+		return x.DropsUnacknowledged
+	}
+	return false
+}
+
 type Turn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1279,7 +1363,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1375,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[14]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1388,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{14}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Turn) GetRun() uint64 {
@@ -1393,7 +1477,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1489,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[15]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1502,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{15}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Start) GetHandler() isStart_Handler {
@@ -1559,7 +1643,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1655,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[16]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1668,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{16}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *User) GetId() []byte {
@@ -1620,7 +1704,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1716,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[17]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1729,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{17}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Batch) GetMigration() uint32 {
@@ -1687,7 +1771,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1783,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[18]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1796,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{18}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Sample) GetContainer() uint32 {
@@ -1746,7 +1830,10 @@ type Step struct {
 	//	*Step_Failure
 	//	*Step_Result
 	//	*Step_Converted
+	//	*Step_Text
+	//	*Step_Data
 	End           isStep_End `protobuf_oneof:"end"`
+	RefusalCode   *string    `protobuf:"bytes,11,opt,name=refusal_code,json=refusalCode,proto3,oneof" json:"refusal_code,omitempty"`
 	FailureType   string     `protobuf:"bytes,7,opt,name=failure_type,json=failureType,proto3" json:"failure_type,omitempty"`
 	WantsEarlier  *bool      `protobuf:"varint,8,opt,name=wants_earlier,json=wantsEarlier,proto3,oneof" json:"wants_earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1755,7 +1842,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +1854,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[19]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +1867,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{19}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Step) GetRun() uint64 {
@@ -1840,6 +1927,31 @@ func (x *Step) GetConverted() *Converted {
 	return nil
 }
 
+func (x *Step) GetText() string {
+	if x != nil {
+		if x, ok := x.End.(*Step_Text); ok {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+func (x *Step) GetData() []byte {
+	if x != nil {
+		if x, ok := x.End.(*Step_Data); ok {
+			return x.Data
+		}
+	}
+	return nil
+}
+
+func (x *Step) GetRefusalCode() string {
+	if x != nil && x.RefusalCode != nil {
+		return *x.RefusalCode
+	}
+	return ""
+}
+
 func (x *Step) GetFailureType() string {
 	if x != nil {
 		return x.FailureType
@@ -1874,6 +1986,14 @@ type Step_Converted struct {
 	Converted *Converted `protobuf:"bytes,6,opt,name=converted,proto3,oneof"`
 }
 
+type Step_Text struct {
+	Text string `protobuf:"bytes,9,opt,name=text,proto3,oneof"`
+}
+
+type Step_Data struct {
+	Data []byte `protobuf:"bytes,10,opt,name=data,proto3,oneof"`
+}
+
 func (*Step_Reply) isStep_End() {}
 
 func (*Step_Failure) isStep_End() {}
@@ -1881,6 +2001,10 @@ func (*Step_Failure) isStep_End() {}
 func (*Step_Result) isStep_End() {}
 
 func (*Step_Converted) isStep_End() {}
+
+func (*Step_Text) isStep_End() {}
+
+func (*Step_Data) isStep_End() {}
 
 type Converted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1891,7 +2015,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2027,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[20]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2040,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{20}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Converted) GetEntries() []*Entry {
@@ -1954,7 +2078,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1966,7 +2090,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[21]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1979,7 +2103,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{21}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Operation) GetContainer() uint32 {
@@ -2249,7 +2373,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2385,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[22]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2398,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{22}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Lock) GetKeys() [][]byte {
@@ -2294,7 +2418,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2430,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[23]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2443,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{23}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -2347,7 +2471,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2483,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[24]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2496,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{24}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Scan) GetStart() []byte {
@@ -2412,7 +2536,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2548,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[25]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2561,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{25}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Query) GetRows() isQuery_Rows {
@@ -2512,7 +2636,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2648,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[26]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2661,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{26}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *KeyRange) GetStart() []byte {
@@ -2567,7 +2691,7 @@ type IndexRange struct {
 
 func (x *IndexRange) Reset() {
 	*x = IndexRange{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2579,7 +2703,7 @@ func (x *IndexRange) String() string {
 func (*IndexRange) ProtoMessage() {}
 
 func (x *IndexRange) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[27]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2592,7 +2716,7 @@ func (x *IndexRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexRange.ProtoReflect.Descriptor instead.
 func (*IndexRange) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{27}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IndexRange) GetIndex() uint32 {
@@ -2639,7 +2763,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2775,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[28]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2788,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{28}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Wait) GetUntilMs() uint64 {
@@ -2685,7 +2809,7 @@ type Spawn struct {
 
 func (x *Spawn) Reset() {
 	*x = Spawn{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2821,7 @@ func (x *Spawn) String() string {
 func (*Spawn) ProtoMessage() {}
 
 func (x *Spawn) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[29]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2834,7 @@ func (x *Spawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spawn.ProtoReflect.Descriptor instead.
 func (*Spawn) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{29}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Spawn) GetWords() []string {
@@ -2746,7 +2870,7 @@ type SetTimer struct {
 
 func (x *SetTimer) Reset() {
 	*x = SetTimer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2882,7 @@ func (x *SetTimer) String() string {
 func (*SetTimer) ProtoMessage() {}
 
 func (x *SetTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[30]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2895,7 @@ func (x *SetTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTimer.ProtoReflect.Descriptor instead.
 func (*SetTimer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{30}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetTimer) GetName() string {
@@ -2812,7 +2936,7 @@ type ListTimers struct {
 
 func (x *ListTimers) Reset() {
 	*x = ListTimers{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2948,7 @@ func (x *ListTimers) String() string {
 func (*ListTimers) ProtoMessage() {}
 
 func (x *ListTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[31]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2961,7 @@ func (x *ListTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimers.ProtoReflect.Descriptor instead.
 func (*ListTimers) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{31}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListTimers) GetPrefix() string {
@@ -2865,7 +2989,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +3001,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[32]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3014,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{32}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Timer) GetName() string {
@@ -2927,7 +3051,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3063,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_smrcloud_v1_application_proto_msgTypes[33]
+	mi := &file_smrcloud_v1_application_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3076,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{33}
+	return file_smrcloud_v1_application_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Result) GetEntries() []*Entry {
@@ -3089,17 +3213,24 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\n" +
 	"\x06STREAM\x10\x04B\v\n" +
 	"\t_has_gapsB\r\n" +
-	"\v_row_schema\"\xa7\x01\n" +
+	"\v_row_schema\"\xd9\x01\n" +
 	"\x05Index\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06fields\x18\x02 \x03(\tR\x06fields\x12\x16\n" +
 	"\x06unique\x18\x03 \x01(\bR\x06unique\x120\n" +
-	"\x06orders\x18\x04 \x03(\x0e2\x18.smrcloud.v1.Index.OrderR\x06orders\"(\n" +
+	"\x06orders\x18\x04 \x03(\x0e2\x18.smrcloud.v1.Index.OrderR\x06orders\x120\n" +
+	"\bdefaults\x18\x05 \x03(\v2\x14.smrcloud.v1.DefaultR\bdefaults\"(\n" +
 	"\x05Order\x12\t\n" +
 	"\x05BYTES\x10\x00\x12\b\n" +
 	"\x04TIME\x10\x01\x12\n" +
 	"\n" +
-	"\x06NUMBER\x10\x02\"\x98\x02\n" +
+	"\x06NUMBER\x10\x02\"\x7f\n" +
+	"\aDefault\x12\x14\n" +
+	"\x05field\x18\x01 \x01(\rR\x05field\x12\x14\n" +
+	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x19\n" +
+	"\x05value\x18\x03 \x01(\tH\x00R\x05value\x88\x01\x01\x12#\n" +
+	"\rreplaces_null\x18\x04 \x01(\bR\freplacesNullB\b\n" +
+	"\x06_value\"\xcb\x02\n" +
 	"\x06Stream\x12\x1a\n" +
 	"\breadable\x18\x01 \x01(\bR\breadable\x12-\n" +
 	"\x12until_acknowledged\x18\x02 \x01(\bR\x11untilAcknowledged\x12 \n" +
@@ -3107,7 +3238,8 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05allow\x18\x04 \x01(\v2\x12.smrcloud.v1.AllowR\x05allow\x12&\n" +
 	"\fevent_schema\x18\x05 \x01(\tH\x01R\veventSchema\x88\x01\x01\x12!\n" +
 	"\n" +
-	"age_ms_max\x18\x06 \x01(\x04H\x02R\bageMsMax\x88\x01\x01B\f\n" +
+	"age_ms_max\x18\x06 \x01(\x04H\x02R\bageMsMax\x88\x01\x01\x121\n" +
+	"\x14drops_unacknowledged\x18\a \x01(\bR\x13dropsUnacknowledgedB\f\n" +
 	"\n" +
 	"_bytes_maxB\x0f\n" +
 	"\r_event_schemaB\r\n" +
@@ -3146,7 +3278,7 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x06Sample\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\rR\tcontainer\x12,\n" +
 	"\aentries\x18\x02 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\x12#\n" +
-	"\rencodes_again\x18\x03 \x01(\bR\fencodesAgain\"\xbc\x02\n" +
+	"\rencodes_again\x18\x03 \x01(\bR\fencodesAgain\"\xa1\x03\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x126\n" +
 	"\n" +
@@ -3155,10 +3287,15 @@ const file_smrcloud_v1_application_proto_rawDesc = "" +
 	"\x05reply\x18\x03 \x01(\fH\x00R\x05reply\x12\x1a\n" +
 	"\afailure\x18\x04 \x01(\tH\x00R\afailure\x12\x18\n" +
 	"\x06result\x18\x05 \x01(\tH\x00R\x06result\x126\n" +
-	"\tconverted\x18\x06 \x01(\v2\x16.smrcloud.v1.ConvertedH\x00R\tconverted\x12!\n" +
+	"\tconverted\x18\x06 \x01(\v2\x16.smrcloud.v1.ConvertedH\x00R\tconverted\x12\x14\n" +
+	"\x04text\x18\t \x01(\tH\x00R\x04text\x12\x14\n" +
+	"\x04data\x18\n" +
+	" \x01(\fH\x00R\x04data\x12&\n" +
+	"\frefusal_code\x18\v \x01(\tH\x01R\vrefusalCode\x88\x01\x01\x12!\n" +
 	"\ffailure_type\x18\a \x01(\tR\vfailureType\x12(\n" +
-	"\rwants_earlier\x18\b \x01(\bH\x01R\fwantsEarlier\x88\x01\x01B\x05\n" +
-	"\x03endB\x10\n" +
+	"\rwants_earlier\x18\b \x01(\bH\x02R\fwantsEarlier\x88\x01\x01B\x05\n" +
+	"\x03endB\x0f\n" +
+	"\r_refusal_codeB\x10\n" +
 	"\x0e_wants_earlier\"9\n" +
 	"\tConverted\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.smrcloud.v1.EntryR\aentries\"\xc3\x05\n" +
@@ -3267,7 +3404,7 @@ func file_smrcloud_v1_application_proto_rawDescGZIP() []byte {
 }
 
 var file_smrcloud_v1_application_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_smrcloud_v1_application_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_smrcloud_v1_application_proto_goTypes = []any{
 	(Allow_Kind)(0),         // 0: smrcloud.v1.Allow.Kind
 	(Container_Kind)(0),     // 1: smrcloud.v1.Container.Kind
@@ -3285,40 +3422,41 @@ var file_smrcloud_v1_application_proto_goTypes = []any{
 	(*Convert)(nil),         // 13: smrcloud.v1.Convert
 	(*Container)(nil),       // 14: smrcloud.v1.Container
 	(*Index)(nil),           // 15: smrcloud.v1.Index
-	(*Stream)(nil),          // 16: smrcloud.v1.Stream
-	(*Turn)(nil),            // 17: smrcloud.v1.Turn
-	(*Start)(nil),           // 18: smrcloud.v1.Start
-	(*User)(nil),            // 19: smrcloud.v1.User
-	(*Batch)(nil),           // 20: smrcloud.v1.Batch
-	(*Sample)(nil),          // 21: smrcloud.v1.Sample
-	(*Step)(nil),            // 22: smrcloud.v1.Step
-	(*Converted)(nil),       // 23: smrcloud.v1.Converted
-	(*Operation)(nil),       // 24: smrcloud.v1.Operation
-	(*Lock)(nil),            // 25: smrcloud.v1.Lock
-	(*Entry)(nil),           // 26: smrcloud.v1.Entry
-	(*Scan)(nil),            // 27: smrcloud.v1.Scan
-	(*Query)(nil),           // 28: smrcloud.v1.Query
-	(*KeyRange)(nil),        // 29: smrcloud.v1.KeyRange
-	(*IndexRange)(nil),      // 30: smrcloud.v1.IndexRange
-	(*Wait)(nil),            // 31: smrcloud.v1.Wait
-	(*Spawn)(nil),           // 32: smrcloud.v1.Spawn
-	(*SetTimer)(nil),        // 33: smrcloud.v1.SetTimer
-	(*ListTimers)(nil),      // 34: smrcloud.v1.ListTimers
-	(*Timer)(nil),           // 35: smrcloud.v1.Timer
-	(*Result)(nil),          // 36: smrcloud.v1.Result
-	nil,                     // 37: smrcloud.v1.Declaration.SchemasEntry
+	(*Default)(nil),         // 16: smrcloud.v1.Default
+	(*Stream)(nil),          // 17: smrcloud.v1.Stream
+	(*Turn)(nil),            // 18: smrcloud.v1.Turn
+	(*Start)(nil),           // 19: smrcloud.v1.Start
+	(*User)(nil),            // 20: smrcloud.v1.User
+	(*Batch)(nil),           // 21: smrcloud.v1.Batch
+	(*Sample)(nil),          // 22: smrcloud.v1.Sample
+	(*Step)(nil),            // 23: smrcloud.v1.Step
+	(*Converted)(nil),       // 24: smrcloud.v1.Converted
+	(*Operation)(nil),       // 25: smrcloud.v1.Operation
+	(*Lock)(nil),            // 26: smrcloud.v1.Lock
+	(*Entry)(nil),           // 27: smrcloud.v1.Entry
+	(*Scan)(nil),            // 28: smrcloud.v1.Scan
+	(*Query)(nil),           // 29: smrcloud.v1.Query
+	(*KeyRange)(nil),        // 30: smrcloud.v1.KeyRange
+	(*IndexRange)(nil),      // 31: smrcloud.v1.IndexRange
+	(*Wait)(nil),            // 32: smrcloud.v1.Wait
+	(*Spawn)(nil),           // 33: smrcloud.v1.Spawn
+	(*SetTimer)(nil),        // 34: smrcloud.v1.SetTimer
+	(*ListTimers)(nil),      // 35: smrcloud.v1.ListTimers
+	(*Timer)(nil),           // 36: smrcloud.v1.Timer
+	(*Result)(nil),          // 37: smrcloud.v1.Result
+	nil,                     // 38: smrcloud.v1.Declaration.SchemasEntry
 }
 var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	7,  // 0: smrcloud.v1.FromApplication.declaration:type_name -> smrcloud.v1.Declaration
-	22, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
+	23, // 1: smrcloud.v1.FromApplication.steps:type_name -> smrcloud.v1.Step
 	6,  // 2: smrcloud.v1.FromApplication.memory:type_name -> smrcloud.v1.Memory
-	22, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
-	17, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
+	23, // 3: smrcloud.v1.FromApplication.previews:type_name -> smrcloud.v1.Step
+	18, // 4: smrcloud.v1.FromHost.turns:type_name -> smrcloud.v1.Turn
 	5,  // 5: smrcloud.v1.FromHost.snapshot:type_name -> smrcloud.v1.Nothing
 	5,  // 6: smrcloud.v1.Memory.restored:type_name -> smrcloud.v1.Nothing
 	8,  // 7: smrcloud.v1.Declaration.commands:type_name -> smrcloud.v1.Command
 	14, // 8: smrcloud.v1.Declaration.containers:type_name -> smrcloud.v1.Container
-	37, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
+	38, // 9: smrcloud.v1.Declaration.schemas:type_name -> smrcloud.v1.Declaration.SchemasEntry
 	11, // 10: smrcloud.v1.Declaration.migrations:type_name -> smrcloud.v1.Migration
 	10, // 11: smrcloud.v1.Command.parameters:type_name -> smrcloud.v1.Parameter
 	9,  // 12: smrcloud.v1.Command.allow:type_name -> smrcloud.v1.Allow
@@ -3326,44 +3464,45 @@ var file_smrcloud_v1_application_proto_depIdxs = []int32{
 	12, // 14: smrcloud.v1.Migration.rename:type_name -> smrcloud.v1.Rename
 	13, // 15: smrcloud.v1.Migration.convert:type_name -> smrcloud.v1.Convert
 	1,  // 16: smrcloud.v1.Container.kind:type_name -> smrcloud.v1.Container.Kind
-	16, // 17: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
+	17, // 17: smrcloud.v1.Container.stream:type_name -> smrcloud.v1.Stream
 	15, // 18: smrcloud.v1.Container.indexes:type_name -> smrcloud.v1.Index
 	2,  // 19: smrcloud.v1.Index.orders:type_name -> smrcloud.v1.Index.Order
-	9,  // 20: smrcloud.v1.Stream.allow:type_name -> smrcloud.v1.Allow
-	18, // 21: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
-	36, // 22: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
-	5,  // 23: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
-	20, // 24: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
-	21, // 25: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
-	19, // 26: smrcloud.v1.Start.user:type_name -> smrcloud.v1.User
-	26, // 27: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
-	26, // 28: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
-	24, // 29: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
-	23, // 30: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
-	26, // 31: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
-	25, // 32: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
-	5,  // 33: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
-	5,  // 34: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
-	26, // 35: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
-	27, // 36: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
-	31, // 37: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
-	32, // 38: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
-	27, // 39: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
-	33, // 40: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
-	34, // 41: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
-	28, // 42: smrcloud.v1.Operation.query:type_name -> smrcloud.v1.Query
-	29, // 43: smrcloud.v1.Query.keys:type_name -> smrcloud.v1.KeyRange
-	30, // 44: smrcloud.v1.Query.index:type_name -> smrcloud.v1.IndexRange
-	26, // 45: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
-	35, // 46: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
-	36, // 47: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
-	3,  // 48: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
-	4,  // 49: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
-	49, // [49:50] is the sub-list for method output_type
-	48, // [48:49] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	16, // 20: smrcloud.v1.Index.defaults:type_name -> smrcloud.v1.Default
+	9,  // 21: smrcloud.v1.Stream.allow:type_name -> smrcloud.v1.Allow
+	19, // 22: smrcloud.v1.Turn.start:type_name -> smrcloud.v1.Start
+	37, // 23: smrcloud.v1.Turn.result:type_name -> smrcloud.v1.Result
+	5,  // 24: smrcloud.v1.Turn.abort:type_name -> smrcloud.v1.Nothing
+	21, // 25: smrcloud.v1.Start.batch:type_name -> smrcloud.v1.Batch
+	22, // 26: smrcloud.v1.Start.sample:type_name -> smrcloud.v1.Sample
+	20, // 27: smrcloud.v1.Start.user:type_name -> smrcloud.v1.User
+	27, // 28: smrcloud.v1.Batch.entries:type_name -> smrcloud.v1.Entry
+	27, // 29: smrcloud.v1.Sample.entries:type_name -> smrcloud.v1.Entry
+	25, // 30: smrcloud.v1.Step.operations:type_name -> smrcloud.v1.Operation
+	24, // 31: smrcloud.v1.Step.converted:type_name -> smrcloud.v1.Converted
+	27, // 32: smrcloud.v1.Converted.entries:type_name -> smrcloud.v1.Entry
+	26, // 33: smrcloud.v1.Operation.lock:type_name -> smrcloud.v1.Lock
+	5,  // 34: smrcloud.v1.Operation.lock_all:type_name -> smrcloud.v1.Nothing
+	5,  // 35: smrcloud.v1.Operation.unlock:type_name -> smrcloud.v1.Nothing
+	27, // 36: smrcloud.v1.Operation.write:type_name -> smrcloud.v1.Entry
+	28, // 37: smrcloud.v1.Operation.scan:type_name -> smrcloud.v1.Scan
+	32, // 38: smrcloud.v1.Operation.wait:type_name -> smrcloud.v1.Wait
+	33, // 39: smrcloud.v1.Operation.spawn:type_name -> smrcloud.v1.Spawn
+	28, // 40: smrcloud.v1.Operation.scan_back:type_name -> smrcloud.v1.Scan
+	34, // 41: smrcloud.v1.Operation.set_timer:type_name -> smrcloud.v1.SetTimer
+	35, // 42: smrcloud.v1.Operation.list_timers:type_name -> smrcloud.v1.ListTimers
+	29, // 43: smrcloud.v1.Operation.query:type_name -> smrcloud.v1.Query
+	30, // 44: smrcloud.v1.Query.keys:type_name -> smrcloud.v1.KeyRange
+	31, // 45: smrcloud.v1.Query.index:type_name -> smrcloud.v1.IndexRange
+	27, // 46: smrcloud.v1.Result.entries:type_name -> smrcloud.v1.Entry
+	36, // 47: smrcloud.v1.Result.timers:type_name -> smrcloud.v1.Timer
+	37, // 48: smrcloud.v1.Result.earlier:type_name -> smrcloud.v1.Result
+	3,  // 49: smrcloud.v1.Host.Attach:input_type -> smrcloud.v1.FromApplication
+	4,  // 50: smrcloud.v1.Host.Attach:output_type -> smrcloud.v1.FromHost
+	50, // [50:51] is the sub-list for method output_type
+	49, // [49:50] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_smrcloud_v1_application_proto_init() }
@@ -3387,24 +3526,27 @@ func file_smrcloud_v1_application_proto_init() {
 	}
 	file_smrcloud_v1_application_proto_msgTypes[11].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[13].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[14].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{
 		(*Turn_Start)(nil),
 		(*Turn_Result)(nil),
 		(*Turn_Abort)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[15].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[16].OneofWrappers = []any{
 		(*Start_Command)(nil),
 		(*Start_Raw)(nil),
 		(*Start_Batch)(nil),
 		(*Start_Sample)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[19].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[20].OneofWrappers = []any{
 		(*Step_Reply)(nil),
 		(*Step_Failure)(nil),
 		(*Step_Result)(nil),
 		(*Step_Converted)(nil),
+		(*Step_Text)(nil),
+		(*Step_Data)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[21].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[22].OneofWrappers = []any{
 		(*Operation_Lock)(nil),
 		(*Operation_LockAll)(nil),
 		(*Operation_Unlock)(nil),
@@ -3422,25 +3564,25 @@ func file_smrcloud_v1_application_proto_init() {
 		(*Operation_Append)(nil),
 		(*Operation_Query)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[23].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[24].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{
+	file_smrcloud_v1_application_proto_msgTypes[25].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[26].OneofWrappers = []any{
 		(*Query_Keys)(nil),
 		(*Query_Index)(nil),
 	}
-	file_smrcloud_v1_application_proto_msgTypes[26].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[27].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[28].OneofWrappers = []any{}
 	file_smrcloud_v1_application_proto_msgTypes[29].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[31].OneofWrappers = []any{}
-	file_smrcloud_v1_application_proto_msgTypes[33].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[30].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[32].OneofWrappers = []any{}
+	file_smrcloud_v1_application_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_smrcloud_v1_application_proto_rawDesc), len(file_smrcloud_v1_application_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -61,6 +61,9 @@ func call(gateway *client.Client, form string, deadline time.Duration, size int)
 		return string(failure.Code)
 	}
 	if refusal, ok := errors.AsType[client.Refusal](err); ok {
+		if code := client.RefusalCode(err); code != "" {
+			return fmt.Sprintf("refused: %s (%s)", refusal, code)
+		}
 		return "refused: " + string(refusal)
 	}
 	return reply

@@ -34,7 +34,10 @@ func declareContext(app *smrcloud.Application) {
 		}
 		return fmt.Sprint(last), nil
 	})
-	app.Command("refuse TEXT", func(_ *smrcloud.Context, args []string) (string, error) {
+	app.Command("refuse TEXT [CODE]", func(_ *smrcloud.Context, args []string) (string, error) {
+		if len(args) > 1 {
+			return "", smrcloud.Refusal(args[0]).WithCode(args[1])
+		}
 		return "", smrcloud.Refusal(args[0])
 	})
 	app.Fallback(func(_ *smrcloud.Context, command []byte) ([]byte, error) {

@@ -41,7 +41,8 @@ func newIndexes() *smrcloud.Application {
 	book.declareWalks(app)
 	declareDocuments(app)
 	declareVisits(app)
-	smrcloud.NewStream[string](app, "log", smrcloud.StreamOptions{}).MaxAge(24 * time.Hour)
+	declareParcels(app)
+	smrcloud.NewStream[string](app, "log", smrcloud.StreamOptions{Readable: true, DropsUnacknowledged: true}).MaxAge(24 * time.Hour)
 	return app
 }
 

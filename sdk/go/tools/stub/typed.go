@@ -82,9 +82,9 @@ func declareArguments(app *smrcloud.Application) {
 		return rows, nil
 	})
 	smrcloud.Handle(app, "exact", func(_ *smrcloud.Context, args struct {
-		Amount json.Number `json:"amount"`
-	}) (json.Number, error) {
-		return args.Amount, nil
+		Amount json.Number `json:"amount,string"`
+	}) (Decimal, error) {
+		return Decimal{string(args.Amount)}, nil
 	})
 	smrcloud.Handle(app, "repeat", func(_ *smrcloud.Context, args struct {
 		Text  string `json:"text"`
