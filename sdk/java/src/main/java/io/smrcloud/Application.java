@@ -17,7 +17,7 @@ import tools.jackson.core.type.TypeReference;
  * brackets is optional, and null if absent. Handlers run in parallel, each on its own thread.
  */
 public final class Application {
-  private static final int PROTOCOL_VERSION = 5;
+  private static final int PROTOCOL_VERSION = 6;
 
   private final Declaration.Builder declaration = Declaration.newBuilder();
   private final List<Program.Code> commands = new ArrayList<>();
@@ -112,7 +112,8 @@ public final class Application {
 
   /**
    * Declares a command whose arguments are the components of a record, or {@code Void}. The host
-   * refuses a wrong argument, and names it. The result is JSON, but a String is the reply itself.
+   * refuses a wrong argument, and names it. The result is JSON, but a String or a byte[] is the
+   * reply itself.
    *
    * <p>The usage is the verb. As words, required components then precede optional ones. To let a
    * last list take all remaining words, give a word for each component, in order: {@code "tag SLOT
@@ -167,15 +168,15 @@ public final class Application {
   /** Declares a command that gets its arguments as a list, such as {@code "tag SLOT WORD..."}. */
   public Command listCommand(String usage, Handler.OfList handler) {
     editable().addCommandsBuilder().setUsage(usage);
-    return add((ctx, start, last) ->
-        last.setReply(Program.reply(handler.handle(ctx, start.getArgumentsList()))));
+    return add(
+        (ctx, start, last) -> Program.endWith(handler.handle(ctx, start.getArgumentsList()), last));
   }
 
   /** Declares a command that gets its arguments as a list, and replies with bytes. */
   public Command bytesCommand(String usage, Handler.Bytes handler) {
     editable().addCommandsBuilder().setUsage(usage);
-    return add((ctx, start, last) ->
-        last.setReply(Program.reply(handler.handle(ctx, start.getArgumentsList()))));
+    return add(
+        (ctx, start, last) -> Program.endWith(handler.handle(ctx, start.getArgumentsList()), last));
   }
 
   /** Handles the commands without a declared verb, which the host would otherwise refuse. */

@@ -32,7 +32,12 @@ final class Containers {
       throw new IllegalArgumentException(place + ": a table of bytes has no fields");
     }
     var fields = Arrays.stream(paths).map(path -> new IndexedField(row, path, place)).toList();
-    fields.forEach(field -> index.addFields(field.pointer()).addOrders(field.order()));
+    for (IndexedField field : fields) {
+      for (var found : Defaults.of(row, field)) {
+        index.addDefaults(found.setField(index.getFieldsCount()));
+      }
+      index.addFields(field.pointer()).addOrders(field.order());
+    }
     return new Index<>(table, declared.addIndexes(index).getIndexesCount() - 1, place, fields);
   }
 

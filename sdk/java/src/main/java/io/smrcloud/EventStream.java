@@ -33,13 +33,18 @@ public final class EventStream<V> {
     return this;
   }
 
-  /**
-   * Keeps each event until the stream has a consumer, and all consumers have acknowledged the
-   * event. While such events fill the stream, a command that appends is refused. Needs {@link
-   * #readable}.
-   */
+  /** Also keeps each event until the stream has a consumer. Needs {@link #readable}. */
   public EventStream<V> untilAcknowledged() {
     options().setUntilAcknowledged(true);
+    return this;
+  }
+
+  /**
+   * Lets {@link #maxBytes} and {@link #maxAge} drop events that a consumer has not acknowledged.
+   * Otherwise they stay, and a command that appends is refused while they fill the stream.
+   */
+  public EventStream<V> dropsUnacknowledged() {
+    options().setDropsUnacknowledged(true);
     return this;
   }
 

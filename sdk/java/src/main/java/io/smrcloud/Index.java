@@ -25,13 +25,15 @@ public final class Index<V> {
   }
 
   /**
-   * Begins a query for the rows whose first fields have these values.
+   * Begins a query for the rows whose first fields have these values. Null and an empty Optional
+   * find the rows without a value.
    *
    * @throws IllegalArgumentException if a value has not the type of its field
    */
   public Query<V> where(Object... values) {
     var rows = IndexRange.newBuilder().setIndex(position);
-    for (Object value : values) {
+    // Java passes a single null in place of the array.
+    for (Object value : values == null ? new Object[1] : values) {
       rows.addEqual(field(rows.getEqualCount()).encode(value));
     }
     return new Query<>(this, io.smrcloud.proto.Query.newBuilder().setIndex(rows));
@@ -49,17 +51,17 @@ public final class Index<V> {
 
     /**
      * The rows whose next field, after those of {@link Index#where}, is at least {@code start}.
-     * Null and an empty Optional are no bound.
+     * Null and an empty Optional are no bound. A row whose next field is null is in no range.
      */
     public Query<V> from(Object start) {
       String json = next().encode(start);
-      return json.equals("null") ? this : with(rows().setStart(json));
+      return with(json.equals("null") ? rowsWithValue() : rows().setStart(json));
     }
 
     /** As {@link #from}, for the rows whose next field is below {@code end}. */
     public Query<V> to(Object end) {
       String json = next().encode(end);
-      return json.equals("null") ? this : with(rows().setEnd(json));
+      return with(json.equals("null") ? rowsWithValue() : rowsWithValue().setEnd(json));
     }
 
     /** The rows whose next field is text that begins with {@code prefix}. */
@@ -105,6 +107,11 @@ public final class Index<V> {
 
     private IndexRange.Builder rows() {
       return query.getIndex().toBuilder();
+    }
+
+    /** Only null precedes false. */
+    private IndexRange.Builder rowsWithValue() {
+      return query.getIndex().hasStart() ? rows() : rows().setStart("false");
     }
 
     private Query<V> with(IndexRange.Builder rows) {

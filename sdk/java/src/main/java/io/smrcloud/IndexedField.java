@@ -8,6 +8,7 @@ import java.math.BigDecimal;
 import java.time.Duration;
 import java.time.Period;
 import java.time.ZonedDateTime;
+import java.time.temporal.Temporal;
 import java.util.ArrayList;
 import java.util.Date;
 import java.util.List;
@@ -43,6 +44,7 @@ final class IndexedField {
 
   private final String place;
   private final ObjectWriter writer;
+  private final List<Member> members = new ArrayList<>();
   private final Member member;
   private final String pointer;
   private final Order order;
@@ -50,14 +52,15 @@ final class IndexedField {
   /** Each step of a path such as {@code address.city} is a name in JSON or in Java. */
   IndexedField(JsonCodec<?> row, String path, String index) {
     place = index + ", field `" + path + "`";
-    writer = row.partWriter();
     var found = new Member("", row.type(), null);
     var steps = JsonPointer.empty();
     for (String step : path.split("\\.", -1)) {
       found = memberOf(found.content(), step);
       steps = steps.appendProperty(found.name());
+      members.add(found);
     }
     member = found;
+    writer = JsonCodec.writerFor(found.content()).forType(Object.class);
     pointer = steps.toString();
     requireSortable(found.content());
     order = findOrder();
@@ -65,6 +68,16 @@ final class IndexedField {
 
   String pointer() {
     return pointer;
+  }
+
+  /** The members from the row to the field. */
+  List<Member> path() {
+    return members;
+  }
+
+  boolean isTime() {
+    return Temporal.class.isAssignableFrom(member.boxed())
+        || Date.class.isAssignableFrom(member.boxed());
   }
 
   Order order() {
@@ -76,7 +89,7 @@ final class IndexedField {
     if (value instanceof Number number && member.isNumber() && !member.takes(value)) {
       Optional<Object> converted = withoutLoss(number);
       if (converted.isEmpty()) {
-        return Json.write(writer, number);
+        return Json.write(Json.writerFor(Object.class), number);
       }
       value = converted.get();
     }
@@ -109,6 +122,11 @@ final class IndexedField {
         return Order.TIME;
       }
     }
+    if (Field.wrapped(member.content())
+        .filter(type -> type.hasRawClass(BigDecimal.class))
+        .isPresent()) {
+      return Order.NUMBER;
+    }
     return member.isNumber() && encode(123).matches("\"123(\\.0+)?\"") ? Order.NUMBER : Order.BYTES;
   }
 
@@ -131,14 +149,14 @@ final class IndexedField {
     if (type.isMapLikeType()) {
       return new Member(name, type.getContentType(), null);
     }
-    List<Member> members = membersOf(type);
+    List<Member> all = membersOf(type);
     Optional<Member> found =
-        members.stream()
+        all.stream()
             .filter(each -> each.name().equals(name))
             .findFirst()
-            .or(() -> members.stream().filter(each -> each.hasJavaName(name)).findFirst());
+            .or(() -> all.stream().filter(each -> each.hasJavaName(name)).findFirst());
     if (found.isEmpty() && !mayHaveAnyField(type)) {
-      List<String> names = members.stream().map(Member::name).distinct().toList();
+      List<String> names = all.stream().map(Member::name).distinct().toList();
       throw mistake("the type has no field `" + name + "`; it has " + names);
     }
     return found.orElse(new Member(name, ANY, null));
@@ -172,7 +190,7 @@ final class IndexedField {
   }
 
   /** The property is null unless a class declares the member. */
-  private record Member(String name, JavaType type, BeanProperty property) {
+  record Member(String name, JavaType type, BeanProperty property) {
     JavaType content() {
       return type.isReferenceType() ? type.getReferencedType() : type;
     }

@@ -24,7 +24,7 @@ final class JsonCodec<V> implements Codec<V> {
     // By default, Jackson gives each time back in UTC.
     reader =
         Json.strictReaderFor(resolved).without(DateTimeFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
-    writer = Json.MAPPER.writerFor(resolved).with(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
+    writer = writerFor(resolved);
   }
 
   private JsonCodec(ObjectReader reader, ObjectWriter writer) {
@@ -44,9 +44,9 @@ final class JsonCodec<V> implements Codec<V> {
     return reader.getValueType();
   }
 
-  /** Writes any part of a value with the same settings. */
-  ObjectWriter partWriter() {
-    return writer.forType(Object.class);
+  /** Writes a value, or a part of it with this type, as it is stored. */
+  static ObjectWriter writerFor(JavaType type) {
+    return Json.writerFor(type).with(DateTimeFeature.WRITE_DATES_WITH_ZONE_ID);
   }
 
   /** Clients in other languages read events, so their times have no name of a zone. */

@@ -22,12 +22,13 @@ record Program(
     void execute(Context ctx, Start start, Step.Builder last) throws Exception;
   }
 
-  static ByteString reply(byte[] reply) {
-    return reply == null ? OK : ByteString.copyFrom(reply);
-  }
-
-  static ByteString reply(String reply) {
-    return reply == null ? OK : Wire.text(reply);
+  /** Ends a run with a String, a byte[], or null for {@code ok}. */
+  static void endWith(Object result, Step.Builder last) {
+    switch (result) {
+      case null -> last.setReply(OK);
+      case byte[] data -> last.setData(ByteString.copyFrom(data));
+      default -> last.setTextBytes(Wire.text((String) result));
+    }
   }
 
   void execute(Context ctx, Start start, Step.Builder last) throws Exception {
@@ -52,12 +53,13 @@ record Program(
   private void answer(Context ctx, Start start, Step.Builder last) throws Exception {
     try {
       if (start.hasRaw()) {
-        last.setReply(reply(fallback.handle(ctx, start.getRaw().toByteArray())));
+        endWith(fallback.handle(ctx, start.getRaw().toByteArray()), last);
       } else {
         commands.get(start.getCommand()).execute(ctx, start, last);
       }
     } catch (Refusal refusal) {
       last.setReply(Wire.text("error: " + refusal.getMessage()));
+      refusal.code().ifPresent(last::setRefusalCode);
     }
   }
 }

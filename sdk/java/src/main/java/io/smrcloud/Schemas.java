@@ -18,6 +18,8 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.UUID;
+import java.util.stream.Stream;
+import tools.jackson.databind.BeanProperty;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.node.ArrayNode;
@@ -42,20 +44,32 @@ final class Schemas {
           Map.entry(BigInteger.class, "{'type':'integer'}"),
           Map.entry(Float.class, "{'type':'number'}"),
           Map.entry(Double.class, "{'type':'number'}"),
-          Map.entry(BigDecimal.class, "{'type':'number'}"),
+          Map.entry(BigDecimal.class, "{'type':'string','format':'decimal'}"),
           Map.entry(String.class, "{'type':'string'}"),
           Map.entry(Character.class, "{'type':'string','minLength':1,'maxLength':1}"),
-          Map.entry(byte[].class, "{'type':'string','contentEncoding':'base64'}"),
+          Map.entry(byte[].class, "{'type':'string','contentEncoding':'base64','format':'byte'}"),
           Map.entry(UUID.class, "{'type':'string','format':'uuid'}"),
           Map.entry(Instant.class, "{'type':'string','format':'date-time'}"),
           Map.entry(OffsetDateTime.class, "{'type':'string','format':'date-time'}"),
           Map.entry(LocalDate.class, "{'type':'string','format':'date'}"),
-          Map.entry(LocalDateTime.class, "{'type':'string'}"),
+          Map.entry(LocalDateTime.class, "{'type':'string','format':'local-date-time'}"),
           Map.entry(LocalTime.class, "{'type':'string'}"),
           Map.entry(Duration.class, "{'type':'string'}"));
+  // The further forms that a parameter takes.
+  private static final Map<Class<?>, String> INPUTS =
+      Map.of(
+          BigDecimal.class,
+          "{'type':'number'}",
+          byte[].class,
+          "{'type':'object','format':'binary','properties':{'base64':{'type':'string'}},"
+              + "'required':['base64'],'additionalProperties':false}");
 
-  private final Map<JavaType, String> names = new HashMap<>();
+  private final Map<Definition, String> names = new HashMap<>();
   private final Map<String, JsonNode> definitions = new TreeMap<>();
+  private boolean isOfParameter;
+
+  /** A record has a second schema if parameters take further forms of it. */
+  private record Definition(JavaType record, boolean isInput) {}
 
   /** Whether a type has the form of an array. Jackson writes bytes and characters as a string. */
   static boolean isList(JavaType type) {
@@ -63,7 +77,9 @@ final class Schemas {
         || type.isArrayType() && !type.hasRawClass(byte[].class) && !type.hasRawClass(char[].class);
   }
 
-  /** Holds for {@code anyOf}, which is only used for null, and for the schema of any value. */
+  /**
+   * Holds for {@code anyOf}, which a result uses only for null, and for the schema of any value.
+   */
   static boolean allowsNull(JsonNode schema) {
     return !schema.has("type") && !schema.has("$ref") && !schema.has("enum");
   }
@@ -97,7 +113,16 @@ final class Schemas {
         : schema;
   }
 
-  ObjectNode of(Field field) {
+  ObjectNode ofParameter(Field field) {
+    isOfParameter = true;
+    try {
+      return of(field);
+    } finally {
+      isOfParameter = false;
+    }
+  }
+
+  private ObjectNode of(Field field) {
     try {
       boolean needsNull = field.isNullable() && !field.type().isReferenceType();
       ObjectNode schema = needsNull ? orNull(of(field.type())) : of(field.type());
@@ -112,7 +137,9 @@ final class Schemas {
     Class<?> raw = type.getRawClass();
     String scalar = SCALARS.get(type.isPrimitive() ? ClassUtil.wrapperType(raw) : raw);
     if (scalar != null) {
-      return (ObjectNode) Json.MAPPER.readTree(scalar.replace('\'', '"'));
+      boolean hasInput = isOfParameter && INPUTS.containsKey(raw);
+      String schema = hasInput ? "{'anyOf':[" + scalar + "," + INPUTS.get(raw) + "]}" : scalar;
+      return (ObjectNode) Json.MAPPER.readTree(schema.replace('\'', '"'));
     } else if (type.isReferenceType()) {
       return orNull(of(type.getReferencedType()));
     } else if (raw.isEnum()) {
@@ -164,16 +191,32 @@ final class Schemas {
 
   /** Takes the name before it looks at the fields, so that they can refer to it. */
   private String define(JavaType record) {
-    if (!names.containsKey(record)) {
-      String name = name(record);
+    var definition = new Definition(record, isOfParameter && hasInputs(record, new HashSet<>()));
+    if (!names.containsKey(definition)) {
+      String base = name(record) + (definition.isInput() ? "Input" : "");
+      String name = base;
       for (int number = 2; names.containsValue(name); number++) {
-        name = name(record) + number;
+        name = base + number;
       }
-      names.put(record, name);
+      names.put(definition, name);
       Optional<JavaType> wrapped = Field.wrapped(record);
       definitions.put(name, wrapped.isPresent() ? of(wrapped.get()) : ofFields(record));
     }
-    return names.get(record);
+    return names.get(definition);
+  }
+
+  private static boolean hasInputs(JavaType type, Set<JavaType> seen) {
+    if (INPUTS.containsKey(type.getRawClass())) {
+      return true;
+    }
+    if (!type.isRecordType()) {
+      return type.getContentType() != null && hasInputs(type.getContentType(), seen);
+    }
+    var parts =
+        Stream.concat(
+            Field.wrapped(type).stream(),
+            Field.properties(type).stream().map(BeanProperty::getType));
+    return seen.add(type) && parts.anyMatch(part -> hasInputs(part, seen));
   }
 
   private ObjectNode ofFields(JavaType record) {
@@ -196,8 +239,11 @@ final class Schemas {
   }
 
   private static ObjectNode orNull(ObjectNode schema) {
-    ObjectNode either = object();
-    either.putArray("anyOf").add(schema).addObject().put("type", "null");
+    ObjectNode either =
+        schema.has("anyOf")
+            ? schema
+            : object().set("anyOf", Json.MAPPER.createArrayNode().add(schema));
+    either.withArrayProperty("anyOf").addObject().put("type", "null");
     return either;
   }
 

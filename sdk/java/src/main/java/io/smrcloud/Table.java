@@ -32,7 +32,7 @@ public final class Table<V> {
 
   /**
    * Declares an index over fields such as {@code "name"} or {@code "address.city"}, in an atomic
-   * application. A row in which one of them is missing or null is not in the index.
+   * application. A field that a stored row lacks counts as the value that its type reads there.
    *
    * @throws IllegalArgumentException if the type of the values has no such field
    */
@@ -41,7 +41,10 @@ public final class Table<V> {
     return containers.index(this, container, index, fields);
   }
 
-  /** As {@link #index}, but a command is refused if two rows agree in all fields at its end. */
+  /**
+   * As {@link #index}, but a command is refused if two rows agree in all fields at its end, and
+   * none is null.
+   */
   public Index<V> uniqueIndex(String name, String... fields) {
     var index = io.smrcloud.proto.Index.newBuilder().setName(name).setUnique(true);
     return containers.index(this, container, index, fields);

@@ -30,7 +30,7 @@ final class TypedCommand<A, R> implements Program.Code {
     this.schemas = schemas;
     this.handler = handler;
     JavaType resultType = Json.MAPPER.constructType(result);
-    boolean isPlain = result == String.class || result == Void.class;
+    boolean isPlain = result == String.class || result == byte[].class || result == Void.class;
     try {
       Usage.declare(declared, usage, fields(arguments), schemas);
       resultSchema = isPlain ? null : schemas.of(resultType);
@@ -39,7 +39,7 @@ final class TypedCommand<A, R> implements Program.Code {
           "cannot declare the command `" + usage + "`: " + cause.getMessage(), cause);
     }
     reader = arguments == Void.class ? null : Json.strictReaderFor(arguments);
-    writer = isPlain ? null : Json.MAPPER.writerFor(resultType);
+    writer = isPlain ? null : Json.writerFor(resultType);
     declared.setResultSchema(isPlain ? "" : resultSchema.toString());
   }
 
@@ -56,12 +56,7 @@ final class TypedCommand<A, R> implements Program.Code {
     }
     R result = handler.handle(ctx, arguments);
     if (writer == null) {
-      // As a reply, such a text would be a refusal.
-      if (result instanceof String text && text.startsWith("error: ")) {
-        last.setResultBytes(Wire.text(Json.write(Json.MAPPER.writer(), text)));
-      } else {
-        last.setReply(Program.reply((String) result));
-      }
+      Program.endWith(result, last);
       return;
     }
     String json = Json.write(writer, result);

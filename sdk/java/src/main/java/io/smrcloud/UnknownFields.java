@@ -60,7 +60,7 @@ record UnknownFields(Object stored, Object again) {
   }
 
   static ByteString text(Object tree) {
-    return Wire.text(Json.MAPPER.writeValueAsString(tree));
+    return Wire.text(Json.writerFor(Object.class).writeValueAsString(tree));
   }
 
   /** None unless the tree is an object. */

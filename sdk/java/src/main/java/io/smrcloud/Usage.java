@@ -26,7 +26,10 @@ final class Usage {
     command.setUsage((given.getFirst() + " " + String.join(" ", words)).strip());
     for (int index = 0; index < words.size(); index++) {
       Field field = parameter(words.get(index), ordered.get(index));
-      command.addParametersBuilder().setName(field.name()).setSchema(schemas.of(field).toString());
+      command
+          .addParametersBuilder()
+          .setName(field.name())
+          .setSchema(schemas.ofParameter(field).toString());
     }
   }
 

@@ -94,7 +94,7 @@ class DispatcherTest {
         if (run == 2) {
           assertEquals(List.of(step.build()), sent.take().getPreviewsList());
         }
-        assertEquals(List.of(step.setReply(Wire.text("ok")).build()), sent.take().getStepsList());
+        assertEquals(List.of(step.setText("ok").build()), sent.take().getStepsList());
       }
     }
   }

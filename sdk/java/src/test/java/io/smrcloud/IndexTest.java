@@ -8,12 +8,15 @@ import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import com.fasterxml.jackson.annotation.JsonValue;
 import java.math.BigDecimal;
 import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDateTime;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.UUID;
@@ -39,6 +42,27 @@ class IndexTest {
       OptionalInt bed,
       Payer payer,
       Duration length) {}
+
+  record Money(@JsonValue BigDecimal amount) {}
+
+  record Ticket(
+      String title, String status, String slug, int rank, Instant opened, Money fee, Desk desk) {
+    Ticket {
+      slug = slug == null ? title.strip() : slug;
+      status = status == null ? "open" : status;
+      opened = opened == null ? Instant.EPOCH : opened;
+    }
+  }
+
+  static final class Desk {
+    public String floor = "ground";
+  }
+
+  record Mail(String address, long size, Optional<String> subject) {
+    Mail {
+      Objects.checkIndex(address.indexOf('@'), address.length());
+    }
+  }
 
   private final Application app = new Application("test");
 
@@ -71,10 +95,32 @@ class IndexTest {
   }
 
   @Test
+  void anIndexDeclaresWhatIsReadFromARowWithoutItsField() {
+    assertDefaults(Ticket.class, "status", "0 \"open\" true");
+    assertDefaults(Ticket.class, "rank", "0 0 true");
+    assertDefaults(Ticket.class, "slug", "0  true");
+    assertDefaults(Ticket.class, "opened", "0  true");
+    assertDefaults(Ticket.class, "fee");
+    assertDefaults(Ticket.class, "desk.floor", "1 \"ground\" false");
+    assertDefaults(Stay.class, "bed");
+    assertDefaults(Stay.class, "payer.id");
+    assertDefaults(Mail.class, "address", "0  false");
+    assertDefaults(Mail.class, "size", "0 0 true");
+    assertDefaults(Mail.class, "subject");
+  }
+
+  @Test
+  void aWrappedDecimalIsTextThatSortsAsANumber() {
+    var fee = new IndexedField(JsonCodec.of(Ticket.class), "fee", "index");
+    assertEquals(
+        "NUMBER \"1.50\"", fee.order() + " " + fee.encode(new Money(new BigDecimal("1.50"))));
+  }
+
+  @Test
   void theDeclarationHasTheSchemaOfRows() {
     app.table("insurers", Insurer.class).index("by", "id");
     var declaration = app.program("").declaration();
-    assertEquals(5, declaration.getVersion());
+    assertEquals(6, declaration.getVersion());
     assertTrue(declaration.getContainers(0).getRowSchema().contains("#/$defs/Insurer"));
   }
 
@@ -82,7 +128,7 @@ class IndexTest {
   void theDeclarationHasTheGreatestAgeOfEvents() {
     app.stream("log", String.class).maxAge(Duration.ofMinutes(1));
     var declaration = app.program("").declaration();
-    assertEquals(5, declaration.getVersion());
+    assertEquals(6, declaration.getVersion());
     assertEquals(60_000, declaration.getContainers(0).getStream().getAgeMsMax());
   }
 
@@ -90,6 +136,14 @@ class IndexTest {
     var field = new IndexedField(JsonCodec.of(Stay.class), path, "index");
     String json = field.encode(value).replace('"', '\'');
     assertEquals(expected, field.pointer() + " " + field.order() + " " + json);
+  }
+
+  private static void assertDefaults(Class<?> type, String path, String... expected) {
+    var row = JsonCodec.of(type);
+    var found =
+        Defaults.of(row, new IndexedField(row, path, "index")).stream()
+            .map(each -> each.getDepth() + " " + each.getValue() + " " + each.getReplacesNull());
+    assertEquals(List.of(expected), found.toList(), path);
   }
 
   private static void assertMistake(String expected, Executable mistake) {

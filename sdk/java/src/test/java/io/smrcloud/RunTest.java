@@ -47,7 +47,7 @@ class RunTest {
             return entry.get().orElseThrow();
           }
         });
-    assertEquals("new", last.getReply().toStringUtf8());
+    assertEquals("new", last.getText());
   }
 
   @Test
@@ -92,7 +92,7 @@ class RunTest {
     Step last =
         run(ctx -> String.valueOf(cell.lock(ctx).waitWhile(n -> n == 0, Duration.ofMillis(7))));
     assertEquals(107, steps.get(1).getOperations(0).getWait().getUntilMs());
-    assertEquals("false", last.getReply().toStringUtf8());
+    assertEquals("false", last.getText());
   }
 
   @Test
@@ -103,7 +103,7 @@ class RunTest {
           cell.get(ctx).add("changed");
           return cell.get(ctx).toString();
         });
-    assertEquals("[]", last.getReply().toStringUtf8());
+    assertEquals("[]", last.getText());
   }
 
   @Test

@@ -9,6 +9,7 @@ import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonPropertyDescription;
 import com.fasterxml.jackson.annotation.JsonValue;
+import io.smrcloud.internal.Json;
 import io.smrcloud.proto.Declaration;
 import io.smrcloud.proto.Start;
 import io.smrcloud.proto.Step;
@@ -133,11 +134,24 @@ class TypedCommandTest {
   void exactNumbersStayExactAndFloatsRound() {
     app.command("echo", Values.class, Values.class, (ctx, values) -> values);
     String json =
-        "{'amount':98765432109876.54,'rate':%s,'any':[0.10000000000000000001],"
+        "{'amount':'98765432109876.50','rate':%s,'any':[0.10000000000000000001],"
             + "'at':'2026-01-02T03:04:05Z','day':'2026-01-02','span':'PT1M','map':{'circle':'AP8='}%s}";
     assertJson(
         json.formatted("0.1", ",'count':null"),
         run(json.formatted("0.1000000001", "")).getResult());
+  }
+
+  @Test
+  void bytesAndDecimalsAreReadInTwoFormsAndWrittenInOne() {
+    record Bill(List<byte[]> scans, Map<String, BigDecimal> totals, Object any) {}
+    app.command("echo", Bill.class, Bill.class, (ctx, bill) -> bill);
+    String given =
+        "{'scans':[{'base64':'/w=='},'AA=='],'totals':{'a':10.5},'any':0.10000000000000000001}";
+    assertJson(
+        "{'scans':['/w==','AA=='],'totals':{'a':'10.5'},'any':0.10000000000000000001}",
+        run(given).getResult());
+    var bill = new Bill(List.of(new byte[] {-1}), Map.of("a", new BigDecimal("1.50")), 1);
+    assertJson("{'scans':[{'base64':'/w=='}],'totals':{'a':'1.50'},'any':1}", Json.arguments(bill));
   }
 
   @Test

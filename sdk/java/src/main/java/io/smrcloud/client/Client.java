@@ -81,7 +81,7 @@ public final class Client {
    * until the deadline. Never repeats it after a lost connection: the next gateway may have another
    * client key.
    *
-   * @throws RefusedException if the reply begins with {@code error: }
+   * @throws RefusedException if the application refuses the command
    * @throws CallException if there is no reply
    * @throws InterruptedException if the thread is interrupted; the command may have run
    */
@@ -236,14 +236,14 @@ public final class Client {
     try {
       JsonNode body = Json.MAPPER.readValue(response.body(), JsonNode.class);
       if (response.statusCode() != OK) {
-        throw failure(body.required("code").asString(), body.required("error").asString(), key);
+        throw failure(body, key);
       }
       if (request.isNamed()) {
         return new Reply(response.body());
       }
       var reply = new Reply(body);
       if (body.path("refused").asBoolean(false)) {
-        throw new RefusedException(reply, key);
+        throw new RefusedException(reply, refusalCode(body), key);
       }
       return reply;
     } catch (JacksonException | IllegalArgumentException malformed) {
@@ -251,9 +251,16 @@ public final class Client {
     }
   }
 
-  private static CallException failure(String code, String message, String key) {
+  private static CallException failure(JsonNode body, String key) {
+    String code = body.required("code").asString();
+    String message = body.required("error").asString();
     return code.equals("refused")
-        ? new RefusedException(new Reply(("error: " + message).getBytes(UTF_8)), key)
+        ? new RefusedException(
+            new Reply(("error: " + message).getBytes(UTF_8)), refusalCode(body), key)
         : new CallException(code, message, key);
+  }
+
+  private static String refusalCode(JsonNode body) {
+    return body.path("refusal_code").stringValue(null);
   }
 }

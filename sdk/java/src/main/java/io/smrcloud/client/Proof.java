@@ -1,7 +1,9 @@
 package io.smrcloud.client;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.smrcloud.Refusal;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.security.MessageDigest;
@@ -20,15 +22,20 @@ public record Proof(String json) {
   private static final byte[] LEAF = {0};
   private static final byte[] INNER = {1};
   private static final byte ANSWER = 0;
+  private static final String REFUSAL = "error: ";
+  // In ISO 8859-1, which has a character for each byte.
+  private static final String BEFORE_CODE = Character.toString(0xff);
+  private static final String RESULT_MARK = BEFORE_CODE + "result" + BEFORE_CODE;
   private static final int ID_BYTES = 32;
   private static final int KEY_BYTES = 48;
   private static final int SIGNATURE_BYTES = 96;
 
   /**
-   * Returns the answer that the service signed. Needs {@code org.bouncycastle:bcprov-jdk18on}.
+   * Returns the result that the service signed. Needs {@code org.bouncycastle:bcprov-jdk18on}.
    *
    * @param service 32 bytes from the caller's own descriptor, never from the proof
    * @param serviceKey 48 bytes from the same descriptor
+   * @throws Refusal if the service signed a refusal
    */
   public byte[] verify(byte[] service, byte[] serviceKey) throws ProofException {
     if (service.length != ID_BYTES || serviceKey.length != KEY_BYTES) {
@@ -47,7 +54,7 @@ public record Proof(String json) {
         sha256(
             DOMAIN, service, u64(fields.u64("slot")), root(leaf, fields), u32(fields.u32("count")));
     Bls.verify(serviceKey, statement, fields.bytes("signature", SIGNATURE_BYTES));
-    return answer(outcome);
+    return result(answer(outcome));
   }
 
   /** The last node of a level moves up unchanged if it has no neighbour. */
@@ -84,6 +91,18 @@ public record Proof(String json) {
       throw new ProofException("the signed outcome is not an answer of the application");
     }
     return Arrays.copyOfRange(outcome, input.position(), outcome.length);
+  }
+
+  /** A result has a mark if it would otherwise look like a refusal, or like a marked result. */
+  private static byte[] result(byte[] answer) {
+    String text = new String(answer, ISO_8859_1);
+    if (!text.startsWith(REFUSAL)) {
+      int start = text.startsWith(RESULT_MARK) ? RESULT_MARK.length() : 0;
+      return Arrays.copyOfRange(answer, start, answer.length);
+    }
+    String[] parts = text.substring(REFUSAL.length()).split(BEFORE_CODE, 2);
+    String reason = new String(parts[0].getBytes(ISO_8859_1), UTF_8);
+    throw new Refusal(reason, parts.length > 1 ? parts[1] : null);
   }
 
   private static byte[] u64(long number) {

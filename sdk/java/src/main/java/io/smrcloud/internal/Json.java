@@ -9,6 +9,7 @@ import tools.jackson.core.JacksonException;
 import tools.jackson.core.StreamReadConstraints;
 import tools.jackson.core.json.JsonFactory;
 import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.JavaType;
 import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.ObjectWriter;
 import tools.jackson.databind.SerializationFeature;
@@ -34,6 +35,8 @@ public final class Json {
           .annotationIntrospector(new TimePatterns())
           .addModule(ExactParser.forBufferedValues())
           .addModule(DigitTimes.module())
+          .addModule(Decimals.module())
+          .addModule(WrappedBytes.forReading())
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
           .disable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
@@ -45,6 +48,14 @@ public final class Json {
   /** For stored values and arguments. It refuses a text of digits where a time is expected. */
   public static ObjectReader strictReaderFor(Type type) {
     return MAPPER.readerFor(MAPPER.constructType(type)).withAttribute(DigitTimes.class, true);
+  }
+
+  /** Writes each BigDecimal in the form that this type reads as one. */
+  public static ObjectWriter writerFor(Type type) {
+    JavaType resolved = MAPPER.constructType(type);
+    return MAPPER
+        .writerFor(resolved)
+        .withAttribute(Decimals.Form.class, Decimals.Form.within(resolved));
   }
 
   /** Throws if the value has a number that is not finite. */
@@ -63,7 +74,7 @@ public final class Json {
 
   /** The named arguments of a command, from a record, a map or null. */
   public static String arguments(Object arguments) {
-    String json = arguments == null ? "{}" : write(MAPPER.writer(), arguments);
+    String json = arguments == null ? "{}" : write(Arguments.WRITER, arguments);
     if (!json.startsWith("{")) {
       throw new IllegalArgumentException("the arguments of a command must be a record or a map");
     }
@@ -80,7 +91,7 @@ public final class Json {
         members.remove(field.name());
       }
     }
-    return MAPPER.writeValueAsString(members);
+    return writerFor(Object.class).writeValueAsString(members);
   }
 
   /** JSON as an argument of a command: a string loses its quotes. */
@@ -107,9 +118,19 @@ public final class Json {
     }
   }
 
+  /**
+   * Only a caller builds it. A program in another language would take Base64 text for the bytes.
+   */
+  private static final class Arguments {
+    static final ObjectWriter WRITER =
+        MAPPER.rebuild().addModule(WrappedBytes.forWriting()).build().writer();
+  }
+
   /** The other SDKs sort keys too, and builds in several languages must give equal words. */
   private static String sorted(String json) {
     Object tree = read(MAPPER.readerFor(Object.class), json.getBytes(UTF_8));
-    return MAPPER.writer(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS).writeValueAsString(tree);
+    return writerFor(Object.class)
+        .with(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS)
+        .writeValueAsString(tree);
   }
 }

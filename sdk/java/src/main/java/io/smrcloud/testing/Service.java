@@ -71,7 +71,7 @@ public final class Service implements AutoCloseable {
     }
   }
 
-  /** Returns a command's reply, also one with {@code error: }. A fault or a wait fails the test. */
+  /** Returns a command's reply, also that of a refusal. A fault or a wait fails the test. */
   public String call(String... words) {
     return reply(String.join(" ", words), submit(words));
   }
@@ -100,7 +100,7 @@ public final class Service implements AutoCloseable {
    */
   public void release(String... arguments) {
     var words = Stream.of(arguments).map(Service::word);
-    accepted(exchange("!release " + words.collect(Collectors.joining(" "))).reply());
+    accepted(exchange("!release " + words.collect(Collectors.joining(" "))));
   }
 
   /** Gives a command that may fail or wait. */
@@ -210,7 +210,7 @@ public final class Service implements AutoCloseable {
 
   private byte[] named(String verb, Object arguments) {
     String command = word(verb) + " " + Json.arguments(arguments);
-    return accepted(reply(command, exchange("!named " + command))).getBytes(UTF_8);
+    return reply(command, accepted(exchange("!named " + command))).getBytes(UTF_8);
   }
 
   private static String word(String text) {
@@ -228,11 +228,11 @@ public final class Service implements AutoCloseable {
     return outcome.reply();
   }
 
-  private static String accepted(String reply) {
-    if (reply != null && reply.startsWith(REFUSED)) {
-      throw new Refusal(reply.substring(REFUSED.length()));
+  private static Outcome accepted(Outcome outcome) {
+    if (outcome.refused()) {
+      throw new Refusal(outcome.reply().substring(REFUSED.length()), outcome.refusalCode());
     }
-    return reply;
+    return outcome;
   }
 
   private Outcome exchange(String line) {
@@ -289,6 +289,10 @@ public final class Service implements AutoCloseable {
   }
 
   private static Outcome outcome(JsonNode node) {
-    return new Outcome(node.path("reply").stringValue(null), node.path("fault").stringValue(null));
+    return new Outcome(
+        node.path("reply").stringValue(null),
+        node.path("fault").stringValue(null),
+        node.path("refused").asBoolean(false),
+        node.path("refusal_code").stringValue(null));
   }
 }

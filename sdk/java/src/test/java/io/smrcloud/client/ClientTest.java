@@ -67,7 +67,7 @@ class ClientTest {
     var pay = new Pay(new BigDecimal("98765432109876.54"));
     answers.add(new Answer(200, "{'amount':98765432109876.54}"));
     assertEquals(pay, client.invoke("pay/é", pay, Pay.class));
-    assertEquals("{'amount':98765432109876.54}", body);
+    assertEquals("{'amount':'98765432109876.54'}", body);
   }
 
   @Test

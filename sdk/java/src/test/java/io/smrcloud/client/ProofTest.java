@@ -1,9 +1,12 @@
 package io.smrcloud.client;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import io.smrcloud.Refusal;
 import java.nio.file.Path;
 import java.util.HexFormat;
 import java.util.List;
@@ -36,6 +39,10 @@ class ProofTest {
     byte[] key = hex(one.get("service_key"));
     if (one.get("reply").isNull()) {
       assertThrows(ProofException.class, () -> proof.verify(service, key));
+    } else if (one.has("refused")) {
+      var refusal = assertThrows(Refusal.class, () -> proof.verify(service, key));
+      assertArrayEquals(hex(one.get("reply")), ("error: " + refusal.getMessage()).getBytes(UTF_8));
+      assertEquals(one.path("refusal_code").stringValueOpt(), refusal.code());
     } else {
       assertArrayEquals(hex(one.get("reply")), proof.verify(service, key));
     }

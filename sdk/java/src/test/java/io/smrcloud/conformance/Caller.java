@@ -38,7 +38,9 @@ public final class Caller {
       var request = Request.of("put", value).withDeadline(deadline);
       return client.call(form.equals("keyed") ? request.withIdempotencyKey("own") : request).text();
     } catch (RefusedException refusal) {
-      return "refused: " + refusal.getMessage();
+      return "refused: "
+          + refusal.getMessage()
+          + refusal.refusalCode().map(" (%s)"::formatted).orElse("");
     } catch (CallException failure) {
       return switch (failure.code()) {
         case FORBIDDEN -> failure.exactCode();

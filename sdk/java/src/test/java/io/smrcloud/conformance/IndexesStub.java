@@ -48,7 +48,8 @@ final class IndexesStub {
   private final Index<Visit> byTime = visits.index("by_time", "at");
 
   void run() {
-    app.stream("log", String.class).maxAge(Duration.ofDays(1));
+    app.stream("log", String.class).readable().dropsUnacknowledged().maxAge(Duration.ofDays(1));
+    new Parcels(app).declare();
     app.command("order", Placing.class, this::order);
     app.command("drop KEY", this::drop);
     app.command("swap KEY OTHER", this::swap);

@@ -1,5 +1,6 @@
 package io.smrcloud.conformance;
 
+import com.fasterxml.jackson.annotation.JsonFormat;
 import io.smrcloud.Application;
 import io.smrcloud.Context;
 import io.smrcloud.Table;
@@ -9,7 +10,7 @@ import tools.jackson.databind.json.JsonMapper;
 
 /** The stub of sdk/conformance/README.md, with the argument {@code numbers}. */
 final class NumbersStub {
-  private record Amount(List<BigDecimal> amount) {}
+  private record Amount(@JsonFormat(shape = JsonFormat.Shape.NUMBER) List<BigDecimal> amount) {}
 
   private final Application app = Application.nonAtomic("stub");
   private final Table<double[]> floats = app.table("floats", double[].class);

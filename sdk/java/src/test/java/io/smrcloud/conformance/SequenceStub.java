@@ -1,6 +1,7 @@
 package io.smrcloud.conformance;
 
 import io.smrcloud.Application;
+import io.smrcloud.Refusal;
 import io.smrcloud.Sequence;
 
 /** The stub of sdk/conformance/README.md, with the argument {@code sequence}. */
@@ -11,7 +12,11 @@ final class SequenceStub {
   void run() {
     app.command("draw", ctx -> Long.toString(ids.next(ctx)));
     app.command("peek", ctx -> Long.toString(ids.next(ctx))).readsOnly();
-    app.command("waste", ctx -> "error: " + ids.next(ctx));
+    app.command(
+        "waste",
+        ctx -> {
+          throw new Refusal(Long.toString(ids.next(ctx)));
+        });
     app.run();
   }
 }

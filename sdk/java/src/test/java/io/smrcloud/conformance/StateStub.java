@@ -63,7 +63,7 @@ final class StateStub {
     app.command("context", ContextCommands::context);
     app.command("random", ContextCommands::random);
     app.command("below BOUND TIMES", ContextCommands::below);
-    app.command("refuse TEXT", StateStub::refuse);
+    app.command("refuse TEXT [CODE]", StateStub::refuse);
     app.command("fail KEY", this::fail);
     app.command("cheat KEY", (ctx, key) -> put(ctx, key, "x")).readsOnly();
     app.command("pid", ctx -> Long.toString(ProcessHandle.current().pid()));
@@ -250,8 +250,8 @@ final class StateStub {
     return OK;
   }
 
-  private static String refuse(Context ctx, String text) {
-    throw new Refusal(text);
+  private static String refuse(Context ctx, String text, String code) {
+    throw new Refusal(text, code);
   }
 
   private static String exit(Context ctx) {
