@@ -33,6 +33,12 @@ An outcome is one byte that says which, and then its content (Borsh; integers ar
     02 reason:u8              refused and not executed: 00 the session is gone, 01 the number is too old,
                               02 the command is too large, 03 there is no room for another session
     03 length:u32 text        the application failed on the command, in the same way on every replica
+
+An answer is a refusal or a result:
+
+    "error: " reason [ff code]    a refusal, with the program's own code if it has one; the reason is UTF-8
+    ff "result" ff bytes          a result that begins with "error: ", or with this mark
+    bytes                         any other result
 """
 
 import binascii
@@ -179,8 +185,17 @@ def verdict(reply):
     """The line for a verified reply."""
     if "envelope" not in reply:
         return "verified"
-    kind = "answer" if reply["outcome"][0] == 0 else "fault"
-    return f"verified: {question_in(reply['envelope'])}, and got the {kind} {shown(reply['outcome'][5:])}"
+    return f"verified: {question_in(reply['envelope'])}, and got {meaning_of(reply['outcome'])}"
+
+
+def meaning_of(outcome):
+    content = outcome[5:]
+    if outcome[0] != 0:
+        return f"the fault {shown(content)}"
+    if not content.startswith(b"error: "):
+        return "the answer " + shown(content.removeprefix(b"\xffresult\xff"))
+    reason, _, code = content.removeprefix(b"error: ").partition(b"\xff")
+    return f"the refusal {shown(reason)}" + (f" with the code {shown(code)}" if code else "")
 
 
 # From here on: reading JSON that may be wrong in any way. A client that speaks to the service gets the same fields from

@@ -5,6 +5,7 @@ import socket
 import subprocess
 import sys
 import time
+from base64 import b64encode
 from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import pairwise
@@ -40,6 +41,12 @@ RESULT = Answer(200, '"ok"')
 BUSY = failure(503, "busy")
 
 
+def reply(text: str, **fields: object) -> Answer:
+    return Answer(
+        200, json.dumps({"reply": text, "reply_base64": b64encode(text.encode()).decode(), **fields})
+    )
+
+
 @dataclass(frozen=True)
 class Case:
     name: str
@@ -63,6 +70,17 @@ class Case:
 
 CASES = [
     Case("an answer ends the call", [OK], "ok"),
+    Case("only `refused` makes a refusal", [reply("error: no", refused=False)], "error: no"),
+    Case("a refusal has its reason", [reply("error: no", refused=True)], "refused: no"),
+    Case(
+        "a refusal has its code", [reply("error: no", refused=True, refusal_code="x.1")], "refused: no (x.1)"
+    ),
+    Case(
+        "a typed refusal has its code, under any status",
+        [Answer(429, '{"code": "refused", "error": "no", "refusal_code": "busy"}')],
+        "refused: no (busy)",
+        is_typed=True,
+    ),
     Case("pauses after busy double", [BUSY, BUSY, BUSY, OK], "ok", (0.02, 0.04, 0.08)),
     Case("Retry-After is honoured", [failure(503, "busy", "1"), OK], "ok", (1,)),
     Case("Retry-After does not shorten a pause", [failure(503, "busy", "0"), OK], "ok", (0.02,)),
