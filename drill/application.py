@@ -97,7 +97,8 @@ def deposit(ctx: Context, name: str, account: str, amount: str, delay_ms: str) -
     position = record(ctx, "deposit", name)
     balance = (balances.get(ctx, account) or 0) + whole(amount) * UNIT
     balances.put(ctx, account, balance)
-    recent.put(ctx, str(position % 50), {"account": account[:9], "amount": whole(amount)})
+    shown = whole(amount) if position % 7 else None
+    recent.put(ctx, str(position % 50), {"account": account[:9], "amount": shown})
     if whole(delay_ms):
         ctx.set_timer(name, timedelta(milliseconds=whole(delay_ms)), "remind", name)
     return json.dumps({"position": position, "balance": balance // UNIT})

@@ -32,3 +32,10 @@ def test_an_index_has_each_row_once_and_in_order() -> None:
     for keys in ("ab", "b", "baa"):
         with pytest.raises(Violation):
             verify_index(["n"], [[key, rows[key]] for key in keys], rows)
+
+
+def test_an_index_has_the_rows_with_a_null_in_a_later_field() -> None:
+    rows = {"a": {"m": 1, "n": 1}, "b": {"m": 1, "n": None}, "c": {"m": None, "n": 1}}
+    verify_index(["m", "n"], [[key, rows[key]] for key in "ba"], rows)
+    with pytest.raises(Violation):
+        verify_index(["m", "n"], [["a", rows["a"]]], rows)

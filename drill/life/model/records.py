@@ -8,7 +8,12 @@ from .history import History, Prefix
 
 
 def verify_index(fields: Sequence[str], indexed: Sequence[Any], scanned: Mapping[str, Any]) -> None:
-    keys = sorted(scanned, key=lambda key: ([scanned[key][name] for name in fields], key)) if fields else []
+    """`indexed` is a range over the first field, so it lacks its nulls. Other nulls come first."""
+
+    def place(key: str) -> tuple[list[tuple[bool, Any]], str]:
+        return [(scanned[key][name] is not None, scanned[key][name]) for name in fields], key
+
+    keys = sorted((key for key in scanned if fields and scanned[key][fields[0]] is not None), key=place)
     expected = [[key, scanned[key]] for key in keys]
     require(indexed == expected, f"the index by {fields} has {indexed}; a scan has {expected}")
 

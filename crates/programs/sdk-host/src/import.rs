@@ -9,7 +9,6 @@ use smr_proto::v1::{Container, Entry, Sample, Start, Step};
 use smr_schema::json::{self, Json};
 use smr_schema::{Arguments, Builds, Call, Meaning, Rules};
 use smr_state::import::{Form, Problem, Row, Shape};
-use smr_wire::client::ERROR_PREFIX;
 
 use crate::declaration::Declared;
 use crate::limits::COUNT_MAX;
@@ -84,8 +83,8 @@ impl Decoder<'_> {
         let why = match smr_scheduler::compute_elsewhere(remote.progress(answer)).await {
             Progress::Step(Step { end: Some(End::Converted(again)), .. }) => return Ok(again.entries),
             Progress::Step(Step { end: Some(End::Reply(reply)), .. }) => {
-                match reply.strip_prefix(ERROR_PREFIX) {
-                    Some(why) => String::from_utf8_lossy(why).into_owned(),
+                match smr_wire::answer::decode(reply).reason() {
+                    Some(why) => why,
                     None => return Ok(Vec::new()),
                 }
             }

@@ -302,6 +302,9 @@ mod tests {
         in_order(words.iter().flat_map(|first| pairs(first)).collect());
         let pairs = |first: i64| words.map(|second| (first, second.to_owned()));
         in_order(numbers.iter().flat_map(|first| pairs(*first)).collect());
+        let optional = [None, Some(String::new()), Some("\0".to_owned()), Some("a".to_owned())];
+        let pairs = |first: &Option<String>| [None, Some(-1), Some(0)].map(|second| (first.clone(), second));
+        in_order(optional.iter().flat_map(pairs).collect());
     }
 
     #[test]

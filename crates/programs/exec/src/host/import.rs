@@ -8,7 +8,7 @@ use smr_state::call::{VERB_BYTES_MAX, verb_of};
 use smr_state::hosting::Imports;
 use smr_state::import::*;
 use smr_state::{State, TimerState};
-use smr_wire::client::ERROR_PREFIX;
+use smr_wire::answer;
 
 use super::CommandFault;
 use super::activity::{Activity, watched};
@@ -173,8 +173,7 @@ impl<A: Application> Task<'_, A> {
             // The execution queue replaces the reply by the fault.
             return Err(Refusal::Malformed);
         }
-        let reason = declared::fault_in(&reply)
-            .or_else(|| Some(String::from_utf8_lossy(reply.strip_prefix(ERROR_PREFIX)?).into_owned()));
+        let reason = declared::fault_in(&reply).or_else(|| answer::decode(reply).reason());
         match (row.declined.into_inner(), reason.map(|reason| Problem::new(line, reason))) {
             (Some(answer), _) => answer,
             (_, Some(problem)) if matches!(activity.obstacle(), Some(TimerState::Waiting { .. })) => {

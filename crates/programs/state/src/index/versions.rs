@@ -176,3 +176,32 @@ impl Indexed {
         found == entries.load().entries
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{JsonField, TextOrder};
+
+    #[test]
+    fn a_migration_drops_an_index_only_if_it_lacks_rows() {
+        let mut state = State::new();
+        let table = state.table("t");
+        let fields = vec![JsonField { pointer: "/a".into(), order: TextOrder::Bytes, defaults: Vec::new() }];
+        state.json_index(
+            &table,
+            IndexDefinition { table: "t".into(), name: "i".into(), is_unique: false, fields },
+        );
+        let mut stored = state.stored();
+        let mut after_unindexed_row = |key: &[u8], row: &str, builds: bool| {
+            let place = table.stripes().place_of(key);
+            stored.tables.get_mut("t").unwrap()[place].store(key, Some(&smr_wire::encode(&row)));
+            if builds {
+                stored.tables.retain(|name, _| !is_index(name));
+                IndexBuilds::default().pass(&state, &mut stored);
+            }
+            Stored::without_partial_indexes(&stored.chunks()).map(|it| Vec::from_iter(it.tables.into_keys()))
+        };
+        assert_eq!(after_unindexed_row(b"1", r#"{"a":null}"#, true), None);
+        assert_eq!(after_unindexed_row(b"2", "{}", false), Some(vec!["t".into()]));
+    }
+}

@@ -100,7 +100,7 @@ fn proofs_name_their_question(shop: &Shop, public: &Gateway) {
     let said = String::from_utf8(said.expect("Python").stdout).expect("text");
     for line in [
         &format!(r"verified: a client asked 'sell\n{{}}', and got the answer '{sold}'"),
-        r#"asked 'sell\n{"after":-1}', and got the answer 'error: sold out'"#,
+        r#"asked 'sell\n{"after":-1}', and got the refusal 'sold out'"#,
         "verified: a client asked 'count'",
         "refused: the signature",
     ] {

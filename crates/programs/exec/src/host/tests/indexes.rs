@@ -1,8 +1,10 @@
 //! Indexes in commands and releases.
 
 mod histories;
+mod notes;
 mod ward;
 
+use self::notes::Notes;
 use self::ward::{Chance, MIGRATIONS, NAMES, Node, Standby, Version, Ward};
 use smr_state::Migration;
 
@@ -12,8 +14,8 @@ use crate::host::release::{Driven, Rehearsal};
 use crate::host::swap::{Migrating, Roots, Transition};
 use crate::host::tentative::SlotMode;
 
-const PLAIN: Version = Version { migrations: 0, has_names: false, beds: None };
-const INDEXED: Version = Version { migrations: 0, has_names: true, beds: Some(true) };
+const PLAIN: Version = Version { migrations: 0, has_names: false, beds: None, floor: None };
+const INDEXED: Version = Version { migrations: 0, has_names: true, beds: Some(true), floor: None };
 const TAKEN: &str = "error: index `bed` of `old` is unique, and another row has the same values";
 
 fn node(version: Version, command: &str) -> Node {

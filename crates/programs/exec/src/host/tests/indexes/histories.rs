@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use smr_state::import::{Answer, Existing, Form, GRANTED, HEAD, Id, Refusal, Request, Row, Step, Target};
+
 use super::*;
 use crate::host::snapshot_reads::{Ranges, ReadPoint, run_here};
 
@@ -18,11 +20,12 @@ struct History {
 
 impl History {
     fn step(&mut self) {
-        match self.chance.below(8) {
+        match self.chance.below(10) {
             0 => self.abort(),
             1 => self.release_at_rest(),
             2 | 3 => self.release_online(),
             4 => self.restart(),
+            5 | 6 => self.import(),
             _ => self.write(),
         }
         let check = format!("check {};unique", self.chance.0);
@@ -56,14 +59,48 @@ impl History {
 
     fn operation(&mut self) -> String {
         let (key, bed, name) = (self.chance.below(16), self.chance.below(64), self.chance.pick(&NAMES));
-        match self.chance.below(16) {
+        match self.chance.below(18) {
             0..=2 => format!("remove {key}"),
             3 | 4 => format!("swap {key} {}", key + 1),
             5..=7 => format!("find {bed}"),
             8 => format!("check {}", self.chance.0),
             9 => "refuse".to_owned(),
+            10 | 11 => format!("note {key} {}", Notes::draw_row(&mut self.chance)),
             _ => format!("put {key} {name} {bed}"),
         }
+    }
+
+    /// Other steps may come between the rows of an import and its commit.
+    fn import(&mut self) {
+        let existing = self.chance.pick(&[Existing::Replace, Existing::Keep]);
+        let row = |line| {
+            let value = smr_wire::encode(&Notes::draw_row(&mut self.chance));
+            Row { line, key: format!("{line} {}", self.chance.0).into(), value }
+        };
+        let rows = (1..=5).map(row).collect();
+        match self.ask(Step::Commit { existing }) {
+            Answer::Progress(_) if existing == Existing::Keep => _ = self.seen.insert("appended"),
+            Answer::Progress(_) => _ = self.seen.insert("imported"),
+            Answer::Refused(Refusal::NotOpen | Refusal::Released) => {}
+            other => panic!("{other:?}"),
+        }
+        self.ask(Step::Forget);
+        for step in [Step::Begin { rows: 5, existing }, Step::Add { position: 0, rows, form: Form::Given }] {
+            assert!(matches!(self.ask(step), Answer::Progress(_)));
+        }
+    }
+
+    fn ask(&mut self, step: Step) -> Answer {
+        let request =
+            Request::Step(Id { target: Target::Table("notes".into()), input: Digest::default() }, step);
+        let caller = if request.needs_grant() { GRANTED } else { ClientId(PublicKey([7; 32])) };
+        let run = |node: &mut Node| {
+            node.run(vec![HostCommand { caller, command: request.after(HEAD) }], under(SlotMode::Tentative))
+        };
+        let [one, other] = self.nodes.each_mut().map(run);
+        assert_eq!(one, other);
+        let [CommandOutcome::Answer(reply)] = &one[..] else { panic!("{one:?}") };
+        Answer::of(reply).unwrap()
     }
 
     fn abort(&mut self) {
@@ -110,7 +147,8 @@ impl History {
         let migrations =
             if drops { MIGRATIONS.len() } else { self.chance.pick(&[self.version.migrations, 0, 1, 2, 3]) };
         let beds = self.chance.pick(&[None, Some(false), Some(true), self.version.beds]);
-        Version { migrations, has_names: self.chance.below(4) > 0, beds }
+        let floor = self.chance.pick(&[None, Some(0), Some(2), self.version.floor]);
+        Version { migrations, has_names: self.chance.below(4) > 0, beds, floor }
     }
 
     fn conclude(&mut self, next: Version, refusal: Option<String>) {
@@ -125,7 +163,7 @@ impl History {
 }
 
 #[test]
-fn an_index_equals_a_filtered_scan_through_writes_refusals_releases_aborts_and_restores() {
+fn an_index_equals_a_filtered_scan_through_writes_refusals_imports_releases_aborts_and_restores() {
     let mut seen = BTreeSet::new();
     for seed in 0..SEEDS {
         let nodes = [1, 2].map(|timing| Node::new(Ward::new(INDEXED), timing));
@@ -136,6 +174,9 @@ fn an_index_equals_a_filtered_scan_through_writes_refusals_releases_aborts_and_r
     }
     assert_eq!(
         seen,
-        MIGRATIONS.into_iter().chain(["is unique", "on purpose", "cancelled", "reversed"]).collect()
+        MIGRATIONS
+            .into_iter()
+            .chain(["is unique", "on purpose", "cancelled", "reversed", "imported", "appended"])
+            .collect()
     );
 }

@@ -5,6 +5,7 @@ use std::ops::{Bound, RangeBounds};
 use smr_state::{Counter, Index, Migration, Page, Paging, Query, Table};
 
 use super::*;
+use crate::declared::{Declared, Executing, Origin};
 
 /// A name and a bed. Bed 0 is in no index.
 type Patient = (String, u8);
@@ -22,6 +23,8 @@ pub(super) struct Version {
     pub(super) has_names: bool,
     /// Whether the index of beds is unique, if it has one.
     pub(super) beds: Option<bool>,
+    /// The default of a field of its [`Notes`].
+    pub(super) floor: Option<u8>,
 }
 
 pub(super) struct Ward {
@@ -30,6 +33,7 @@ pub(super) struct Ward {
     pub(super) by_bed: Option<Index<u8, u8, Patient>>,
     by_name: Option<Index<Patient, u8, Patient>>,
     visits: Counter,
+    notes: Notes,
     version: Version,
 }
 
@@ -62,7 +66,8 @@ impl Ward {
         });
         let by_name =
             version.has_names.then(|| state.index(&patients, "name", |_, it| (it.1 > 0).then_some(it)));
-        Ward { visits: state.counter("visits"), state, patients, by_bed, by_name, version }
+        let notes = Notes::new(&mut state, version.floor);
+        Ward { visits: state.counter("visits"), notes, state, patients, by_bed, by_name, version }
     }
 
     async fn step(&self, ctx: &Context, step: &str) -> String {
@@ -71,6 +76,7 @@ impl Ward {
             ["put", key, name, bed] => {
                 self.patients.insert(&number(key), &(name.to_owned(), number(bed))).await;
             }
+            ["note", key, row] => _ = self.notes.table.insert(key.as_bytes(), &row.as_bytes().to_vec()).await,
             ["remove", key] => _ = self.patients.remove(&number(key)).await,
             ["swap", one, other] => self.patients.lock_each([&number(one), &number(other)]).await.swap(0, 1),
             ["visit"] => _ = self.visits.add(1).await,
@@ -99,6 +105,7 @@ impl Ward {
     }
 
     async fn compare_with_scans(&self, chance: &mut Chance) {
+        self.notes.compare_with_scans(chance).await;
         let mut bound = || {
             let bed = chance.below(64);
             chance.pick(&[Bound::Included(bed), Bound::Excluded(bed), Bound::Unbounded])
@@ -150,17 +157,33 @@ async fn same_pages<'a>(query: impl Fn() -> Query<'a, u8, Patient>, paging: Pagi
 }
 
 /// A command is several steps with `;` between them.
-impl Application for Ward {
-    async fn execute(&self, ctx: &Context, command: &[u8]) -> Vec<u8> {
-        let mut reply = String::new();
-        for step in str::from_utf8(command).unwrap().split(';') {
-            reply = self.step(ctx, step).await + &reply;
-        }
-        reply.into()
+impl Declared<Ward> for Ward {
+    fn execute<'a>(&'a self, _: &'a Ward, ctx: &'a Context, command: &'a [u8]) -> Executing<'a> {
+        Box::pin(async move {
+            let mut reply = String::new();
+            for step in str::from_utf8(command).unwrap().split(';') {
+                reply = self.step(ctx, step).await + &reply;
+            }
+            reply.into()
+        })
     }
 
-    fn only_reads(&self, command: &[u8]) -> bool {
+    fn only_reads(&self, _: &Context, command: &[u8]) -> bool {
         command.starts_with(b"find") && !command.contains(&b';')
+    }
+
+    fn frees_space(&self, _: &Context, _: &[u8]) -> bool {
+        false
+    }
+
+    fn check(&self, _: &[u8], _: Origin) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+impl Application for Ward {
+    fn commands(&self) -> Option<&dyn Declared<Ward>> {
+        Some(self)
     }
 
     fn atomic(&self) -> bool {
@@ -213,8 +236,12 @@ impl Node {
     }
 
     pub(super) fn execute(&mut self, commands: &[&str], rules: SlotRules) -> Vec<CommandOutcome> {
+        self.run(work(0, commands).commands, rules)
+    }
+
+    pub(super) fn run(&mut self, commands: Vec<HostCommand>, rules: SlotRules) -> Vec<CommandOutcome> {
         self.slot = self.slot.next();
-        let work = SlotWork { fill: true, timers: true, rules, ..work(self.slot.0, commands) };
+        let work = SlotWork { commands, fill: true, timers: true, rules, ..work(self.slot.0, &[]) };
         self.host.execute(work).unwrap();
         let Ok(Some(HostEvent::Executed(SlotResult { outcomes, end, .. }))) = self.event() else {
             panic!("not executed")
