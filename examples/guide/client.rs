@@ -10,7 +10,8 @@ async fn add_a_pen() -> Result<(), Box<dyn Error>> {
     while let Err(Failure::Unknown(unknown)) = answer {
         answer = client.ask_again(*unknown).await; // still runs at most once
     }
-    println!("{}", String::from_utf8_lossy(&answer?.outcome));
+    let answer = smr::answer::decode(answer?.outcome); // also has `is_refusal` and `code`
+    println!("{}", String::from_utf8_lossy(&answer.bytes));
     client.close().await;
     Ok(())
 }

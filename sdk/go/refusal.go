@@ -16,7 +16,7 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// WithCode adds a code of the program's own, by which clients can tell refusals apart. It panics unless the
+// WithCode adds a code of the program's own, by which clients distinguish refusals. It panics unless the
 // code has 1 to 64 ASCII letters, digits, "_", "-" and ".".
 func (r Refusal) WithCode(code string) error {
 	if !refusalCode.MatchString(code) {

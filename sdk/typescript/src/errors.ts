@@ -1,7 +1,7 @@
 /** Thrown to refuse a command with this message. Earlier writes stay, unless the application is atomic. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
-  /** The program's own code, by which clients can tell refusals apart. */
+  /** The program's own code, by which clients distinguish refusals. */
   readonly code: string | undefined;
 
   constructor(message?: string, options: ErrorOptions & { code?: string | undefined } = {}) {

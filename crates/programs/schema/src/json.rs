@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_beyond_a_limit_is_told_from_a_malformed_one() {
+    fn a_text_beyond_a_limit_has_another_error_than_a_malformed_one() {
         let nested = |levels| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
         assert!(Json::parse(nested(JSON_DEPTH_MAX).as_bytes()).is_ok());
         for (text, limit) in [

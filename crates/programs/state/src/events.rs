@@ -137,7 +137,7 @@ impl StreamOptions {
     }
 
     /// All clients of the service may read it. Those that may write may also consume it. It keeps each event
-    /// until all its consumers have acknowledged it. If such events fill it, commands that append are refused.
+    /// until all its consumers have acknowledged it. If such events fill it, appends are refused.
     pub const fn readable(self) -> StreamOptions {
         StreamOptions { is_readable: true, ..self }
     }

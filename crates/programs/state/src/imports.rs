@@ -110,7 +110,8 @@ impl Imports<'_> {
             // The current program has not decoded its rows.
             Some(_) => {}
             None => match self.closed(id) {
-                Some(closed) if !may_fill => return Ok(closed),
+                // The rows of an earlier append may be gone.
+                Some(closed) if is_occupied || table.is_none() => return Ok(closed),
                 _ if self.all_open().len() >= OPEN_MAX => return Err(Refusal::TooMany),
                 _ => {}
             },

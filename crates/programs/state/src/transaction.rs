@@ -525,14 +525,15 @@ impl Effects {
         named.chain(self.further.iter().map(|further| &further.command)).map(|command| command.len() as u64)
     }
 
-    /// By how many bytes it grows the state. One further command takes the place of a timer's own.
-    pub fn growth(&self) -> u64 {
+    /// By how many bytes it grows the state. If a timer has caused it, one further command takes the place of
+    /// that timer's own.
+    pub fn growth(&self, is_of_timer: bool) -> u64 {
         let replaced = self.written.iter().flat_map(|written| {
             let load =
                 |key: &Vec<u8>| written.stripes.of(key).tree.unordered(|it| Load::of(key, it.get(key)).bytes);
             written.entries.keys().map(load)
         });
-        self.bytes().saturating_sub(replaced.chain(self.commands().take(1)).sum())
+        self.bytes().saturating_sub(replaced.chain(self.commands().take(is_of_timer.into())).sum())
     }
 
     /// Stores the writes, by table and key, and appends them to `log`. Pages depend on the order of writes,

@@ -7,7 +7,7 @@
 //! - [`idempotency`]: commands with a key;
 //! - [`stream`]: events, their cursors and consumers;
 //! - [`delivery`]: attempts at events, skips and redeliveries;
-//! - [`answer`]: how the answer of an application tells a result from a refusal;
+//! - [`answer`]: the results and refusals of an application;
 //! - [`web`]: calls of browsers, their users, and proofs that name the question.
 
 pub mod answer;

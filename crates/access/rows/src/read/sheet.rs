@@ -31,9 +31,8 @@ pub(super) fn read(
     let mut sheet = Sheet { header, key, columns, values, dialect };
     let found = sheet.observe(text)?;
     if found != dialect {
-        // Other cells have a value in this dialect, and may show other types.
-        (sheet.dialect, sheet.columns) = (found, self::columns(header, key, schema, options)?);
-        sheet.observe(text)?;
+        // It has other records, values and types in this dialect.
+        return read(text, header, schema, &Options { dialect: Some(found), ..options.clone() }, rows);
     }
     rows.notes.extend(sheet.notes());
     let mut records = header.records(text()?, options)?;

@@ -27,6 +27,7 @@ use smr_wire::{Timestamp, delivery};
 use super::activity::{Activity, watched};
 use super::room::{Need, unannounced_bytes_max};
 use super::streams::{Admitted, NoRoom, page_room};
+use super::visitors;
 use crate::application::{Application, Committed, Context, Unavailable, declared};
 use crate::timers::Timers;
 
@@ -121,13 +122,17 @@ impl Atomic {
             !is_of_client
                 && !activity.pending().allowed.includes(application, context, command)
                 && !is_error(reply)
-                && effects.growth() > 0
+                && effects.growth(true) > 0
         };
         Box::pin(async move {
-            let reserved = self.reserve(context, activity).await;
-            let is_limited = is_of_client && reserved.is_none();
-            let bytes_max = unannounced_bytes_max(context.place().position).filter(|_| is_limited);
+            let noted = has_waited(context, activity).then(|| self.needs().remove(context.place())).flatten();
+            let mut reserved = None;
+            if let Some(need) = noted {
+                reserved = self.reserve(context, activity, need).await;
+            }
             loop {
+                let is_limited = is_of_client && reserved.is_none();
+                let bytes_max = unannounced_bytes_max(context.place().position).filter(|_| is_limited);
                 match watched(activity, attempt(bytes_max)).await.filter(|_| activity.fault().is_none()) {
                     // The execution queue replaces the reply by the fault.
                     None => return Vec::new(),
@@ -144,6 +149,11 @@ impl Atomic {
                         self.wait_for_room(context, activity, need).await;
                     }
                     Some((_, Err(Interrupt::Undone))) => activity.note_repeat(),
+                    // A checkpoint has made the host forget its need.
+                    Some((_, Err(Interrupt::NeedsRoom(written)))) if has_waited(context, activity) => {
+                        activity.note_repeat();
+                        reserved = self.reserve(context, activity, Need { reply: 0, written }).await;
+                    }
                     Some((_, Err(Interrupt::NeedsRoom(written)))) => {
                         self.wait_for_room(context, activity, Need { reply: 0, written }).await;
                     }
@@ -197,10 +207,9 @@ impl Atomic {
         self.timer_bytes.store(self.timers.page_bytes(), Ordering::Relaxed);
     }
 
-    /// Takes the room for which the command has waited in an earlier block, if it has.
-    async fn reserve(&self, context: &Context, activity: &Activity) -> Option<Need> {
-        let room = activity.room().filter(|_| activity.block() != context.place().slot)?;
-        let need = self.needs().remove(context.place())?;
+    /// Takes room before an attempt.
+    async fn reserve(&self, context: &Context, activity: &Activity, need: Need) -> Option<Need> {
+        let room = activity.room()?;
         while !room.take(need).await {
             self.wait_for_room(context, activity, need).await;
         }
@@ -234,7 +243,7 @@ impl Atomic {
         self.needs().insert(context.place().clone(), need);
         activity.note_repeat();
         activity.note_wait(&[], until);
-        self.wait(Vec::new(), until).await;
+        visitors::beside_own_quota(context, self.wait(Vec::new(), until)).await;
     }
 
     async fn finish(
@@ -284,7 +293,7 @@ impl Atomic {
             application.state().map_or(0, State::page_bytes) + self.timer_bytes.load(Ordering::Relaxed);
         let may_exceed = size.max(effects.bytes()) > bytes_max
             && !declared::frees_space(application, context, &activity.pending().command);
-        match if may_exceed { effects.growth() } else { 0 } {
+        match if may_exceed { effects.growth(!context.place().path.is_empty()) } else { 0 } {
             growth if growth > bytes_max => Err(Refusal::ExceedsState),
             1.. if size > bytes_max => Err(Refusal::StateFull),
             _ => {
@@ -374,6 +383,11 @@ impl Atomic {
     fn conditions(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Arc<Condvar>>> {
         self.conditions.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether the command runs in a later block with room than that of its slot.
+fn has_waited(context: &Context, activity: &Activity) -> bool {
+    activity.room().is_some() && activity.block() != context.place().slot
 }
 
 /// Completes the indexes in the attempt that has given `reply`. Their refusal replaces it.

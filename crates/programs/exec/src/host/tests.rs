@@ -15,6 +15,7 @@ mod snapshot_reads;
 mod snapshots;
 mod tentative;
 mod timers;
+mod visitors;
 mod waits;
 
 use std::num::NonZeroUsize;

@@ -1,17 +1,30 @@
 //! The host's rules for visitors from the web: their waits, and their requests for streams. The crate
 //! `smr-schema` decides which verbs they reach.
 
-use smr_scheduler::WaitQuota;
+use smr_scheduler::{WaitQuota, set_wait_quota};
 use smr_state::State;
 use smr_wire::stream::{self, StreamError, Verb};
 use smr_wire::web::{Identity, Visitor};
 use smr_wire::{ClientId, delivery};
+
+use crate::application::Context;
 
 /// Most waiting commands of one user.
 const USER_WAITING_MAX: u32 = 16;
 
 /// Anonymous visitors share one quota, because a new key costs them nothing.
 const ANONYMOUS: WaitQuota = WaitQuota { owner: 0, waiting_max: 128 };
+
+/// For the waits that the host imposes.
+const IMPOSED: WaitQuota = WaitQuota { owner: 1, waiting_max: u32::MAX };
+
+/// Runs a `wait` that the program has not asked for, and that therefore must not fail at a visitor's quota.
+pub(super) async fn beside_own_quota(context: &Context, wait: impl Future<Output = ()>) {
+    let Some(visitor) = context.visitor() else { return wait.await };
+    set_wait_quota(IMPOSED);
+    wait.await;
+    set_wait_quota(wait_quota(visitor, context.caller()));
+}
 
 /// The quota of the visitor with this `id`.
 pub(super) fn wait_quota(visitor: &Visitor, id: ClientId) -> WaitQuota {

@@ -12,7 +12,7 @@ use crate::broken::Broken;
 impl Run<'_> {
     pub(super) async fn query(&mut self, of: &Entries, query: Query) -> Result<v1::Result, Broken> {
         let Query { rows, reverse, limit, cursor } = query;
-        // A page that ends at one of these bounds exceeds the place of the run, so its rest need not enter memory.
+        // A page that ends at one of these bounds exceeds the run's place, so its rest need not be read.
         let limit = at_most(limit).min(self.read.bytes_max / ENTRY_BYTES + 1);
         let paging = Paging::new().limit(limit).bytes_max(self.read.bytes_max).after(Some(&cursor));
         let paging = if reverse { paging.backwards() } else { paging };

@@ -31,11 +31,10 @@ impl<'a> Hidden<'a> {
 
     fn join(&mut self, key: &[u8], value: &[u8], side: Side) -> Result<(), Conflict> {
         let rows = &mut self.rows[self.table.place_of(key)];
-        if rows.get(key).is_some() {
-            return Err(Conflict {
-                key: key_digest(key),
-                reason: "the table has a row with this key".into(),
-            });
+        if let Some(existing) = rows.get(key) {
+            let reason = "the table has another row with this key";
+            let conflict = || Conflict { key: key_digest(key), reason: reason.into() };
+            return if existing == value { Ok(()) } else { Err(conflict()) };
         }
         for (index, trees) in &mut self.indexes {
             if let Err(why) = index.add(&mut trees[0], key, value) {

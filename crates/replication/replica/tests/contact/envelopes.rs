@@ -172,7 +172,9 @@ fn no_envelope_becomes_valid_again_when_the_time_is_set_back() {
     gateway.bench.clock = right.plus_ms(1);
     gateway.bench.handle(Event::Order(SetTime::sign(&key(ADMINISTRATOR), gateway.service, 1, right).into()));
     assert!(gateway.bench.replica.system().time < first.envelope.not_after);
-    gateway.session = gateway.bench.open();
+    gateway.bench.ask(Call::Open { nonce: 2, window: 64 });
+    let Outcome::Opened(session) = gateway.bench.replies.pop().unwrap().outcome else { panic!("no session") };
+    gateway.session = session;
     assert_eq!(gateway.denial(&first), Some(Reason::Clock));
     let status = Envelope { sender: anonymous, ..gateway.envelope(ANN, Content::Status) }.seal(&key(ANN));
     let Outcome::Answer(standing) = gateway.relay(&status) else { panic!("no standing") };

@@ -168,7 +168,9 @@ fn rates_and_sizes_are_limited(shop: &Shop, usual: &Gateway) {
         assert_eq!(gateway.call("count", &[&shop.user("di", 0), THERE], "").status, 200, "{limit}");
     }
     let gateway = limited(shop, "service-rate=1");
-    reaches("service is at its limit", |_| gateway.call("count", &[], ""));
+    reaches("anonymous callers is at its limit", |_| gateway.call("count", &[], ""));
+    let (gateway, user) = (limited(shop, "service-rate=4"), shop.user("ed", 0));
+    reaches("service is at its limit", |_| gateway.call("count", &[&user], ""));
     let gateway = limited(shop, "address-rate=9999");
     let head = format!("POST /v1/envelopes HTTP/1.0\r\n{HERE}\r\nContent-Length: 262144\r\n\r\n");
     let (mut unfinished, large) = (Vec::new(), format!("{{{}}}", " ".repeat(20 << 10)));

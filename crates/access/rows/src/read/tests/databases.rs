@@ -39,6 +39,14 @@ fn check(cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn a_file_that_shows_its_dialect_is_read_as_with_the_flag() {
+    check(&[
+        ("", "key,memo\na,\"\"\nb,cu", "may have been cut off"),
+        ("", "key,memo\na,\"\"\n\"\",\n", "its key in `key` is empty"),
+    ]);
+}
+
+#[test]
 fn both_formats_of_copy_give_the_values_of_the_database() {
     let rows = r#"a {"memo":" \"x\"\t\\N\n","amount":"1.250","photo":{"base64":"AP8="},"hash":"AA=="}
 b {"memo":"","amount":"-0.10","photo":{"base64":""},"hash":""}

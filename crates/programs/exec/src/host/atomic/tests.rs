@@ -309,9 +309,9 @@ fn a_limit_that_the_commit_meets_leaves_no_effect() {
     assert_eq!(bench.slot(&["put 1 1; spawn put 2 1; spawn put 3 1; spawn put 4 1"]), ["TooManySpawned"]);
     assert_eq!(bench.slot(&["size"]), ["0"]);
     let long = format!("after {}", "x".repeat(TIMERS_BYTES_MAX / 16));
+    let mut commands = vec![long.clone(); 15];
+    commands.push(format!("spawn put 2 1; put 1 1; after put 3 1; {long}; {long}"));
     let mut bench = Bench::new(preset::sequential(), 1);
-    bench.slot(&vec![long.clone(); 16]);
-    let commands = [format!("spawn put 2 1; put 1 1; after put 3 1; {long}")];
     let refusal = "error: too many commands wait for their time; the command has had no effect";
     assert_eq!(bench.slot(&commands).last().unwrap(), refusal);
     assert_eq!(bench.host.application().numbers.view_at_rest().load().entries, 0);

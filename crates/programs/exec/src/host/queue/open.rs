@@ -28,7 +28,7 @@ pub(super) struct OpenSlot {
     late: BTreeMap<Place, CommandOutcome>,
     /// `None` unless the application is atomic.
     pub(super) room: Option<Arc<Room>>,
-    /// Limits the replies in `outcomes` and `late` that have no room there. Faults are small and do not count.
+    /// Limits the replies in `outcomes` and `late` that have no room there. Faults do not count.
     others: ReplyRoom<Whose>,
     /// Number of running commands in the block.
     pub(super) running: usize,

@@ -209,6 +209,19 @@ fn appended_rows_join_those_of_the_table_unless_a_key_or_a_unique_index_conflict
 }
 
 #[test]
+fn a_repeated_append_adds_the_rows_that_the_table_lacks() {
+    let (mut service, existing) = (Service::default(), Existing::Keep);
+    service.execute(vec![command("add a")]);
+    for rows in [[("a", 1), ("ub", 2)], [("ub", 2), ("c", 3)]] {
+        service.step(table(), Step::Begin { rows: 2, existing }).unwrap();
+        service.add(0, &rows).unwrap();
+        service.step(table(), Step::Commit { existing }).unwrap();
+        service.step(table(), Step::Close).unwrap();
+    }
+    assert_eq!(service.rows, [("a".into(), 1), ("c".into(), 3), ("ub".into(), 2)]);
+}
+
+#[test]
 fn a_counter_only_rises_and_only_for_an_import_that_can_commit() {
     let count = |number| Count { name: "numbers".into(), number };
     let advance = |number| Step::Advance { counter: count(number), existing: Existing::Refuse };

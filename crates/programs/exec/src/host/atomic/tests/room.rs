@@ -62,6 +62,24 @@ fn a_burst_of_large_writes_spreads_over_slots_and_no_command_runs_more_than_twic
 }
 
 #[test]
+fn large_writes_end_although_a_checkpoint_follows_each_slot() {
+    let mut bench = tentative(HostConfig::new(preset::auto()), 1);
+    let mut commands = vec!["get 1"; 16];
+    commands.push("text 1 1000000;text 2 1000000");
+    assert_eq!(bench.slot(&commands).last().unwrap(), "waits");
+    bench.checkpoint();
+    assert_eq!(bench.slot(&[""; 0]), [""]);
+}
+
+#[test]
+fn the_limit_of_the_state_holds_for_a_burst_of_timers() {
+    let mut bench = tentative(HostConfig::new(preset::auto()), 1);
+    bench.rules.supervision.state_bytes_max = 25_000;
+    let replies = bench.slot(&vec![format!("after {}", "x".repeat(10_000)); 5]);
+    assert_eq!(replies, ["", "", "", "StateFull", "StateFull"]);
+}
+
+#[test]
 fn the_limit_of_the_state_holds_within_a_slot_and_for_spawned_commands() {
     for seed in 0..8 {
         let mut bench = tentative(HostConfig::new(preset::auto()), seed);

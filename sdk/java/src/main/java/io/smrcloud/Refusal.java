@@ -21,7 +21,7 @@ public class Refusal extends RuntimeException {
   /**
    * A refusal is an ordinary reply, so it records no stack trace.
    *
-   * @param code the program's own, by which clients can tell refusals apart; null for none
+   * @param code the program's own, by which clients distinguish refusals; null for none
    * @throws IllegalArgumentException unless the code has 1 to 64 ASCII letters, digits, _, - and .
    */
   public Refusal(String reason, String code) {
