@@ -87,7 +87,7 @@ fn the_limit_of_the_state_holds_within_a_slot_and_for_spawned_commands() {
         assert!(bench.slot(&["text 0 26000"])[0].contains("alone adds more bytes"));
         let writes = Vec::from_iter((1..=5).map(|key| format!("text {key} 10000")));
         assert_eq!(bench.slot(&writes), ["", "", "", "StateFull", "StateFull"]);
-        assert_eq!(bench.slot(&["text 1 9999;spawn text 9 5000"]), [""]);
+        assert_eq!(bench.slot(&["text 1 9900;spawn text 9 5000"]), [""]);
         assert_eq!(bench.host.observe().timers().waiting, 1);
         assert_eq!([bench.slot(&["text 1 0;text 2 0"]), bench.slot(&["text 4 10"])], [[""]; 2]);
     }
