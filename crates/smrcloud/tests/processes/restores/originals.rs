@@ -110,6 +110,8 @@ fn an_old_copy_of_the_directory_continues_only_above_the_slots_that_the_service_
             let answer = bank.0.run(&format!("smrcloud call bank {command} --json"));
             serde_json::from_str::<Value>(&answer).expect("JSON")["slot"].as_u64().expect("a slot")
         };
+        // Other tests link the shared engine, which `tar` would take for a change of that file.
+        bank.0.run("rm -r ../home/engines");
         bank.0.run(&format!("{up}; smrcloud call bank open ann; smrcloud descriptor bank >old.json"));
         bank.0.run(&format!("smrcloud down bank; tar -C {services} -cf copy.tar bank; {up}"));
         bank.0.run("for _ in 1 2 3 4 5; do smrcloud call bank deposit ann 1; done");
