@@ -304,6 +304,10 @@ impl Dispatcher {
         self.given_up.first().is_some_and(|pending| pending.crashes == CRASHES_MAX)
     }
 
+    pub(crate) fn awaits_answer(&self) -> bool {
+        !self.sent.is_empty() || self.alone.is_some()
+    }
+
     /// The time for which its oldest work has lacked an answer.
     pub(crate) fn delay(&self) -> Duration {
         self.sent.values().map(|pending| pending.waited).fold(self.silence, Ord::max)

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::StreamExt;
 
 use crate::declaration::Declared;
-use crate::limits::ANSWER_TIMEOUT;
+use crate::limits::{ANSWER_TIMEOUT, STOPPED_MAX};
 use crate::note::OnNote;
 use crate::rules::Secret;
 pub(crate) use group::GRACE;
@@ -79,6 +79,22 @@ impl fmt::Display for StartError {
     }
 }
 
+pub(crate) const STOPPED: &str = "a signal has stopped it";
+
+/// Whether a signal has stopped a process, or one that it has started. A debugger does not count.
+pub(crate) fn is_stopped(id: u32) -> bool {
+    family(id).into_iter().filter_map(Stat::of_thread).any(|stat| stat.state == State::Stopped)
+}
+
+async fn until_stopped(id: u32) {
+    loop {
+        sleep(STOPPED_MAX).await;
+        if is_stopped(id) {
+            return;
+        }
+    }
+}
+
 /// A process that has attached. Dropping it kills the process.
 pub(crate) struct Process {
     group: Group,
@@ -91,13 +107,14 @@ impl Process {
         let socket =
             Socket::open(launch.transport).await.map_err(|error| StartError::new(no_socket(error)))?;
         let mut group = spawn(launch, &socket, on_note).map_err(StartError::new)?;
-        let mut exit_code = None;
+        let (id, mut exit_code) = (group.id(), None);
         let attached = tokio::select! {
             attached = socket.attached() => attached.map_err(no_socket),
             ended = group.ended() => {
                 exit_code = ended.as_ref().ok().and_then(ExitStatus::code);
                 Err(format!("{} before it called `run` of its SDK", end(ended)))
             }
+            () = until_stopped(id) => Err(STOPPED.to_owned()),
             () = sleep(ANSWER_TIMEOUT) => Err(format!("it has not called `run` of its SDK within {ANSWER_TIMEOUT:?}")),
         };
         let checked = async {
@@ -105,7 +122,11 @@ impl Process {
             sdk_check::check(&declaration, &mut stream).await?;
             Ok((Declared::new(declaration, launch.builds)?, stream))
         };
-        match checked.await {
+        let checked = tokio::select! {
+            checked = checked => checked,
+            () = until_stopped(id) => Err(STOPPED.to_owned()),
+        };
+        match checked {
             Ok((declared, stream)) => Ok((Process { group, stream }, declared)),
             Err(why) => Err(StartError { why, output: group.last_output().await, exit_code }),
         }
@@ -113,11 +134,6 @@ impl Process {
 
     pub(crate) fn id(&self) -> u32 {
         self.group.id()
-    }
-
-    /// Whether a signal has stopped it, or a process that it has started. A debugger does not count.
-    pub(crate) fn is_stopped(&self) -> bool {
-        family(self.id()).into_iter().filter_map(Stat::of_thread).any(|stat| stat.state == State::Stopped)
     }
 
     /// If the stream has ended, [`Process::receive`] reports that.

@@ -21,7 +21,7 @@ use super::{Poller, Progress, Purpose, Recipe};
 use crate::dispatcher::{Answer, Dispatcher, RunId, Unfit};
 use crate::limits::{CRASHES_MAX, STOPPED_MAX};
 use crate::note::Note;
-use crate::process::Process;
+use crate::process::{Process, STOPPED, is_stopped};
 
 /// Time counts in these periods, so a machine that slept takes no process for silent.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -66,7 +66,8 @@ pub(super) struct Driver {
     memory_for: Option<blocking::Sender<Outcome>>,
     kill_after: Option<u32>,
     poller: Poller,
-    looked_for_signals: Instant,
+    /// For how long its process has had work and sent nothing, since the last look for signals.
+    silence: Duration,
     /// Whether the link closes if its next process does not start.
     is_optional: bool,
     /// Processes that have ended since the host last got an answer, and why the last one did.
@@ -112,7 +113,7 @@ impl Driver {
             memory_for: None,
             kill_after: None,
             poller: Poller::Workers,
-            looked_for_signals: Instant::now(),
+            silence: Duration::ZERO,
             fruitless: (0, String::new()),
         };
         (driver, looked)
@@ -231,6 +232,7 @@ impl Driver {
     }
 
     fn on_message(&mut self, message: FromApplication) -> Result<(), Stop> {
+        self.silence = Duration::ZERO;
         message.previews.into_iter().for_each(|preview| self.on_preview(preview));
         for step in message.steps {
             self.kill_if_due()?;
@@ -254,11 +256,12 @@ impl Driver {
     /// A stopped process is replaced like a killed one, so its commands do not get the blame. A look reads
     /// all of `/proc`, so it comes only once in a while.
     fn check_signals(&mut self, process: &Process) -> Result<(), Stop> {
-        if self.dispatcher.delay() < STOPPED_MAX || self.looked_for_signals.elapsed() < STOPPED_MAX {
+        self.silence = if self.dispatcher.awaits_answer() { self.silence + PERIOD } else { Duration::ZERO };
+        if self.silence < STOPPED_MAX {
             return Ok(());
         }
-        self.looked_for_signals = Instant::now();
-        if process.is_stopped() { Err(Stop::Unfit("a signal has stopped it".to_owned())) } else { Ok(()) }
+        self.silence = Duration::ZERO;
+        if is_stopped(process.id()) { Err(Stop::Unfit(STOPPED.to_owned())) } else { Ok(()) }
     }
 
     fn kill_if_due(&mut self) -> Result<(), Stop> {

@@ -48,11 +48,7 @@ impl ReadBytes {
         let larger = (0..).zip(READ_PLACES).find(|(_, (_, bytes_max))| *bytes_max > self.bytes_max);
         let (size, (places, bytes_max)): (u8, _) = larger.ok_or(Broken::ReadTooMuch)?;
         if ctx.reading().is_some() {
-            // A read that holds little must not keep a smaller place from others while it waits.
-            self.place.take_if(|_| self.bytes <= SMALL_READ_BYTES);
-            let began = Instant::now();
-            self.place = ON_SNAPSHOTS[usize::from(size)].acquire().await.ok();
-            self.waited += began.elapsed();
+            self.wait_on_snapshot(size).await;
         } else if let Some(transaction) = Transaction::current() {
             let place = ctx.place();
             let number = place.path.iter().fold(place.position, |sum, part| sum.wrapping_add(*part));
@@ -60,5 +56,40 @@ impl ReadBytes {
         }
         self.bytes_max = bytes_max;
         Ok(())
+    }
+
+    async fn wait_on_snapshot(&mut self, size: u8) {
+        // A read that holds little must not keep a smaller place from others while it waits.
+        self.place.take_if(|_| self.bytes <= SMALL_READ_BYTES);
+        let began = Instant::now();
+        self.place = ON_SNAPSHOTS[usize::from(size)].acquire().await.ok();
+        self.waited += began.elapsed();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{self, Waker};
+
+    use super::*;
+
+    fn is_ready(work: impl Future) -> bool {
+        pin!(work).poll(&mut task::Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    #[tokio::test]
+    async fn long_reads_take_turns_and_leave_the_places_of_shorter_ones_free() {
+        let [(medium, _), (large, _)] = READ_PLACES;
+        let enters = |size| {
+            let mut read = ReadBytes::new();
+            is_ready(read.wait_on_snapshot(size)).then_some(read)
+        };
+        let mut long = Vec::from_iter((0..64).filter_map(|_| enters(1)));
+        let mut waiting = enters(0).unwrap();
+        assert!(long.len() == usize::from(large) && !is_ready(waiting.wait_on_snapshot(1)));
+        assert_eq!(Vec::from_iter((0..64).filter_map(|_| enters(0))).len(), usize::from(medium));
+        long.pop();
+        assert!(is_ready(waiting.wait_on_snapshot(1)));
     }
 }

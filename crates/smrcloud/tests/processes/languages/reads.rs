@@ -2,9 +2,11 @@
 
 use std::os::unix::fs::symlink;
 
+use rustix::process::Signal;
+
 use super::sdk::PYTHON;
 use super::service::{Counting, Service};
-use crate::processes::deployed::{PAXOS, PBFT};
+use crate::processes::deployed::{PAXOS, PBFT, signal};
 use crate::processes::until;
 
 const PROGRAM: &str = r#"
@@ -34,7 +36,7 @@ app.run()
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Python; .ci/run runs it"]
-async fn writes_use_two_processes_and_pass_reads_that_wait_or_end_their_process() {
+async fn writes_use_two_processes_and_pass_reads_that_wait_and_processes_that_end_or_stop() {
     let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'app.py']");
     service.describe_also("[settings]\nprocesses = 2\ncommand_ms = '2 min'\n");
     symlink(PYTHON.built("venv"), service.path(".venv")).expect("a link");
@@ -67,6 +69,10 @@ async fn writes_use_two_processes_and_pass_reads_that_wait_or_end_their_process(
     }
     assert_eq!(service.call(&twice).await, "0");
     counting.judge().await;
+
+    // The time limit of a command is beyond that of this test.
+    (0..3).flat_map(|replica| service.applications(replica)).for_each(|pid| signal(pid, Signal::STOP));
+    assert_eq!(service.call("add").await, service.call("count").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
