@@ -216,8 +216,7 @@ impl Agent {
             let is_obeyed = || peer.key.is_some_and(|key| shared.administrators().contains(&key));
             if !is_obeyed() {
                 let Ok(_place) = shared.others.try_acquire() else { return };
-                let present = shared.administrators().last().copied().unwrap_or(administrator);
-                return zone::serve(&shared, &present, peer.key, &mut stream).await;
+                return zone::serve(&shared, &administrator, peer.key, &mut stream).await;
             }
             while let Ok(Ok(Some(bytes))) = timeout(IDLE, read_frame(&mut stream, FRAME_BYTES_MAX)).await {
                 // The key may have been replaced since the connection began.

@@ -59,7 +59,7 @@ pub enum BadGrant {
     OtherZone,
     #[error("the grant of this zone has ended; `smrcloud zone grant` makes another one")]
     Ended,
-    #[error("the administrator of this service did not sign the grant")]
+    #[error("the current key of this service's administrator did not sign the grant")]
     Forged,
 }
 
@@ -94,6 +94,8 @@ mod tests {
         assert_eq!(check(&good, service, 2, 100), Err(BadGrant::OtherZone));
         assert_eq!(check(&good, ServiceId(Digest::default()), 1, 100), Err(BadGrant::Forged));
         assert_eq!(check(&grant(1), service, 1, 100), Err(BadGrant::Forged), "signed by a replica");
+        let rekeyed = good.check(service, &key(98).public(), &key(1).public(), Timestamp(100));
+        assert_eq!(rekeyed, Err(BadGrant::Forged), "another key of the administrator withdraws it");
         let wider = ZoneGrant { replicas: [1, 2].map(|seed| key(seed).public()).into(), ..good.clone() };
         let longer = ZoneGrant { until: Timestamp(200), ..good.clone() };
         let for_another = ZoneGrant { key: key(61).public(), ..good };

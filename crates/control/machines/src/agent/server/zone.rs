@@ -28,12 +28,14 @@ const QUESTION_BYTES_MAX: usize = 64 << 10;
 /// Answers the questions of `key`, which is not the administrator's, until the first one that is refused.
 pub(super) async fn serve(
     shared: &Shared,
-    administrator: &PublicKey,
+    first_administrator: &PublicKey,
     key: Option<PublicKey>,
     stream: &mut ServerStream<TcpStream>,
 ) {
     while let Ok(Ok(Some(bytes))) = timeout(IDLE, read_frame(stream, QUESTION_BYTES_MAX)).await {
-        let answer = answer(shared, administrator, key, &bytes).await;
+        // Another key withdraws the grants, also on open connections.
+        let administrator = shared.administrators().pop().unwrap_or(*first_administrator);
+        let answer = answer(shared, &administrator, key, &bytes).await;
         let is_last = answer.is_err();
         let answer = answer.unwrap_or_else(|error| Answer::Refused(error.to_string()));
         if !matches!(timeout(IDLE, send(stream, &answer)).await, Ok(Ok(()))) || is_last {
@@ -197,6 +199,12 @@ mod tests {
         until_ended(&mut supervisor, &good).await;
         let refused = supervisor.start_in_zone(&good).await.unwrap_err().to_string();
         assert!(refused.contains("the administrator has stopped"), "{refused}");
+
+        let mut thief = connect(&zone).await;
+        thief.look_in_zone(&good).await.unwrap();
+        operator.obey(&[PublicKey([9; 32])]).await.unwrap();
+        let refused = thief.look_in_zone(&good).await.unwrap_err().to_string();
+        assert!(refused.contains("did not sign"), "{refused}");
         drop(stop);
         serving.await.unwrap().unwrap();
     }
