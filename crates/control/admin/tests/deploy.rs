@@ -10,7 +10,7 @@ use smr_machines::process::Processes;
 use smr_machines::{Ending, Handle, Lifetime};
 use smr_node::serve::GENESIS_FILE;
 use smr_orchestrator::{Progress, RemoveError, Verdict, deploy, health, remove};
-use smr_plan::{Blueprint, Description, Facts, FaultModel};
+use smr_plan::{Blueprint, Description, Durability, Facts, FaultModel};
 use smr_records::error::DeployError;
 use smr_records::options::{DeployOptions, Losses};
 use smr_records::record_store::RecordStore;
@@ -26,6 +26,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     trials![
         a_service_comes_up_serves_survives_a_kill_and_goes_down,
         a_service_that_is_out_of_sight_is_neither_called_stopped_nor_erased_while_it_runs,
+        the_timers_of_a_closed_service_wait_until_it_opens,
         a_deployment_that_fails_says_why_and_leaves_nothing_running,
         replicas_of_a_deployment_whose_directory_vanishes_are_stopped,
         replicas_end_with_their_parent_and_their_lost_service_does_not_continue,
@@ -136,6 +137,34 @@ async fn a_service_that_is_out_of_sight_is_neither_called_stopped_nor_erased_whi
     let removed = remove(&home, name, &elsewhere, DEADLINE, false, Losses::Refused).await.unwrap();
     assert_eq!(removed.endings, [Ending::Asked; 4]);
     assert!(home.services().unwrap().is_empty());
+}
+
+async fn the_timers_of_a_closed_service_wait_until_it_opens() {
+    let (_dir, home, options) = place();
+    let provider = Processes::default();
+    let mut blueprint = blueprint("builtin = \"bank\"");
+    blueprint.durability = Durability::Disk;
+    let deployed = deploy(&home, &blueprint, &options, &provider, |_| {}, pending()).await.unwrap();
+    assert_eq!(call(&deployed, &format!("{}total", "after 500 ".repeat(200))).await, "ok");
+    let service = home.service(&blueprint.name);
+    for is_closed in [true, false] {
+        remove(&home, &blueprint.name, &provider, DEADLINE, false, Losses::Refused).await.unwrap();
+        let options = DeployOptions { is_closed, ..options.clone() };
+        deploy(&home, &blueprint, &options, &provider, |_| {}, pending()).await.unwrap();
+        let (record, began) = (service.record().unwrap().unwrap(), Instant::now());
+        let mut first_slot = None;
+        loop {
+            let replica = health(&service, &record, &provider, DEADLINE).await.unwrap().replicas.remove(0);
+            let slot = replica.status().map_or(0, |status| status.executed.0);
+            let have_run = slot > *first_slot.get_or_insert(slot) + 10 && replica.vitals.timer_delay_ms < 500;
+            if (is_closed && replica.vitals.timer_delay_ms > 1500) || (!is_closed && have_run) {
+                break;
+            }
+            assert!(began.elapsed() < DEADLINE, "closed: {is_closed}");
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+    remove(&home, &blueprint.name, &provider, DEADLINE, false, Losses::Refused).await.unwrap();
 }
 
 async fn a_deployment_that_fails_says_why_and_leaves_nothing_running() {

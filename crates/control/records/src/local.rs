@@ -23,7 +23,7 @@ pub fn local(record: &Record) -> Local {
     let clients = if record.is_closed { Some([].into()) } else { clients };
     // Replicas of the first release cannot be configured.
     let checkpoints = record.has_other_checkpoints.then(|| checkpoints(blueprint));
-    Local { clients, settings: settings.unwrap_or_default(), checkpoints }
+    Local { clients, settings: settings.unwrap_or_default(), checkpoints, is_closed: record.is_closed }
 }
 
 pub fn checkpoints(blueprint: &Blueprint) -> Checkpoints {

@@ -44,8 +44,8 @@ pub struct DeployOptions {
     /// Whether the files of the service were just made from a backup. If it fails before a replica serves,
     /// the name becomes free again.
     pub is_restored: bool,
-    /// Whether the replicas let in no client until the next deployment. A stopped service has to run for a
-    /// move or a backup, and must take no write meanwhile.
+    /// Whether the replicas admit no client and start no timer until the next deployment. A stopped service
+    /// has to run for a move or a backup, and must take no write meanwhile.
     pub is_closed: bool,
 }
 

@@ -51,7 +51,7 @@ impl Controller {
     pub(super) async fn move_stopped(&self, to: &Blueprint, on: &Target<'_>) -> Result<Outcome, Failure> {
         let options =
             &DeployOptions { program: ProgramSource::Current, is_closed: true, ..on.options.clone() };
-        on.follower.say("the service runs for the time of its move, and lets in no client");
+        on.follower.say("the service runs for the time of its move, without clients and timers");
         let moved = Apply { blueprint: to, allows_less: true }.perform(&Target { options, ..*on }).await;
         let ended = Instant::now();
         loop {

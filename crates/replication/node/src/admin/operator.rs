@@ -58,6 +58,8 @@ pub enum Ask {
     Order(Order),
     /// Accepts requests only from these clients. `None` accepts all clients.
     Access(Clients),
+    /// Accepts no client and starts no timer, until the next [`Ask::Access`].
+    Close,
     /// Reads something for a backup.
     Backup(backup::Question),
     /// Uses these local settings, and those of the genesis for the others.
@@ -581,7 +583,11 @@ async fn answer(runtime: &Runtime, backup: &mut Serving, ask: Ask) -> Option<Ans
         }
         Ask::Order(order) => step(runtime, order.event()).await?,
         Ask::Access(clients) => {
-            adapt(runtime, |local| local.clients = clients);
+            adapt(runtime, |local| (local.clients, local.is_closed) = (clients, false));
+            Answer::Ordered
+        }
+        Ask::Close => {
+            adapt(runtime, |local| (local.clients, local.is_closed) = (Some([].into()), true));
             Answer::Ordered
         }
         Ask::Settings(settings) => match runtime.genesis.config.with(&settings) {

@@ -23,6 +23,9 @@ const SETTINGS_FILE: &str = "settings.json";
 /// In the directory of a replica.
 const CHECKPOINTS_FILE: &str = "checkpoints.json";
 
+/// In the directory of a replica.
+const CLOSED_FILE: &str = "closed.json";
+
 const BYTES_MAX: usize = 1 << 20;
 
 /// The keys of the accepted clients; `None` accepts all.
@@ -36,6 +39,9 @@ pub struct Local {
     /// `None`: as the genesis says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoints: Option<Checkpoints>,
+    /// Whether it runs only to move or back up a stopped service. It then starts no timer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
 }
 
 /// A [`Strategy`] as operators name it. Both give the same snapshot, so replicas need not agree on one.
@@ -72,6 +78,7 @@ impl Local {
     /// A file cannot be written.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         write(&dir.join(CLIENTS_FILE), &self.clients)?;
+        write(&dir.join(CLOSED_FILE), &self.is_closed)?;
         write(&dir.join(SETTINGS_FILE), &self.settings)?;
         write(&dir.join(CHECKPOINTS_FILE), &self.checkpoints)
     }
@@ -85,6 +92,7 @@ impl Local {
             clients: read(&dir.join(CLIENTS_FILE))?,
             settings: read(&dir.join(SETTINGS_FILE))?,
             checkpoints: read(&dir.join(CHECKPOINTS_FILE))?,
+            is_closed: read(&dir.join(CLOSED_FILE))?,
         })
     }
 }
@@ -121,6 +129,10 @@ impl Current {
 
     pub(crate) fn checkpoints(&self) -> Option<Checkpoints> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).checkpoints
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).is_closed
     }
 
     pub(crate) fn lets_in(&self, client: ClientId) -> bool {

@@ -147,7 +147,8 @@ impl Client {
     /// # Errors
     /// The connection fails, or the replica refuses.
     pub async fn adapt(&mut self, local: Local) -> Result<(), OperatorError> {
-        self.send(Ask::Access(local.clients), &Answer::Ordered).await?;
+        let access = if local.is_closed { Ask::Close } else { Ask::Access(local.clients) };
+        self.send(access, &Answer::Ordered).await?;
         self.send(Ask::Settings(local.settings), &Answer::Ordered).await?;
         let Some(checkpoints) = local.checkpoints else { return Ok(()) };
         self.send(Ask::Checkpoints(checkpoints), &Answer::Ordered).await

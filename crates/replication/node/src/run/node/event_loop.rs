@@ -236,7 +236,7 @@ impl EventLoop {
         }
         if self.replica.runs_timers() {
             self.execution.note_timers_run();
-        } else if needs.timers {
+        } else if needs.timers && !self.runtime.local.is_closed() {
             self.step(Event::TimersDue);
         }
         if needs.fill {
