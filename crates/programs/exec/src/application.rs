@@ -378,7 +378,7 @@ impl Context {
         self.caller
     }
 
-    /// The position of the command in the history of its service.
+    /// The position of the command in the history of its service. It reveals the command's random numbers.
     #[must_use]
     pub fn place(&self) -> &Place {
         &self.place
@@ -400,9 +400,9 @@ impl Context {
         self.decided
     }
 
-    /// A random number generator, a different one at each call. It is equal on every replica, so every
-    /// replica and every reader of the log can predict it. Use it for jitter, sampling and ids, **never for
-    /// secrets**, lotteries or other values that an adversary must not foresee.
+    /// A random number generator, a different one at each call. It follows from [`Context::place`], which has
+    /// a digest of the log. Clients cannot guess that, because the log begins with the random dealings for
+    /// the service key. **Each replica and each holder of a backup can compute the numbers.**
     #[must_use]
     pub fn rng(&self) -> Rng {
         let number = self.rngs.fetch_add(1, Ordering::Relaxed);
