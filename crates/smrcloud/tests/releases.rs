@@ -35,10 +35,9 @@ const REPLICAS: usize = 3;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
-    if std::env::args()
-        .nth(1)
-        .is_some_and(|verb| ["replica", "name", "rehearse", "trusted-core"].contains(&verb.as_str()))
-    {
+    if std::env::args().nth(1).is_some_and(|verb| {
+        ["replica", "name", "prepare", "rehearse", "trusted-core"].contains(&verb.as_str())
+    }) {
         return smr_node::main("clinic", Clinic::new);
     }
     let trial = Trial::test("ten_releases_change_no_acknowledged_booking", || {

@@ -16,7 +16,9 @@ use crate::common::clinic;
 
 fn main() -> ExitCode {
     match std::env::args().nth(1).as_deref() {
-        Some("replica" | "name" | "rehearse" | "replay") if clinic::version().is_some() => clinic::main(),
+        Some("replica" | "name" | "prepare" | "rehearse" | "replay") if clinic::version().is_some() => {
+            clinic::main()
+        }
         Some("replica") => smr_node::entry::replica(std::env::args_os().skip(2), &Applications::builtin()),
         _ => {
             // Linux refuses to execute a copy of this program while a process that another test has just

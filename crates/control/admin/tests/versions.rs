@@ -15,7 +15,7 @@ use smr_recovery::rescue::{Choices, examine};
 use smr_wire::ReplicaId;
 use tokio::process::Command;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::common::clinic::{Site, blueprint};
 use crate::common::{DEADLINE, call, trials};
@@ -28,6 +28,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         a_rollback_brings_back_all_builds_of_a_release,
         a_version_that_cannot_read_the_state_leaves_the_one_before_at_work,
         migrations_run_once_and_are_reversed_for_an_earlier_version,
+        the_current_program_answers_while_the_next_one_converts,
         no_old_process_runs_beside_the_new_program,
         an_interrupt_does_not_leave_a_service_between_two_programs,
         a_release_that_outlived_its_command_is_listed_before_the_next_one,
@@ -187,6 +188,28 @@ async fn migrations_run_once_and_are_reversed_for_an_earlier_version() {
     assert_eq!(call(&release(&site, "D").await, "by b").await, "M+");
     let why = release(&site, "M").await.unchanged.unwrap();
     assert!(why.contains("migration `tidy` cannot be reversed"), "{why}");
+    site.down().await;
+}
+
+async fn the_current_program_answers_while_the_next_one_converts() {
+    let site = Site::new("crash", PROGRAM);
+    site.build("built", "1");
+    let (deployed, gate) = (site.up().await, site.dir.path().join("gate"));
+    assert_eq!([call(&deployed, "1 a").await, call(&deployed, "1 b").await], ["booked"; 2]);
+    std::fs::create_dir(&gate).unwrap();
+    site.build("built", "O");
+    let meanwhile = async {
+        while gate.read_dir().unwrap().count() < 3 {
+            sleep(Duration::from_millis(5)).await;
+        }
+        assert_eq!([call(&deployed, "1 c").await, call(&deployed, "free a").await], ["booked", "true"]);
+        std::fs::rename(&gate, gate.with_extension("open")).unwrap();
+    };
+    let (released, meanwhile) = tokio::join!(site.up(), timeout(DEADLINE, meanwhile));
+    assert_eq!((released.unchanged, meanwhile), (None, Ok(())));
+    for (command, reply) in [("", "b c "), ("by b", "1!"), ("by c", "1!"), ("O d", "booked")] {
+        assert_eq!(call(&deployed, command).await, reply);
+    }
     site.down().await;
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smr_exec::host::processes::{OwnProcess, ProcessReport, Processes};
 use smr_exec::host::release::Report;
-use smr_exec::host::swap::{Roots, Swappable};
+use smr_exec::host::swap::{Batches, Roots, Swappable};
 use smr_exec::host::tentative::{Root, SlotEnd, SlotMode};
 use smr_exec::host::timers::TimerSummary;
 use smr_exec::host::{BadHostConfig, HostState, Meter, MigrationProgress, Observation, Reads};
@@ -188,21 +188,37 @@ impl AnyHost for RemoteHost {
     }
 }
 
+impl RemoteHost {
+    fn reader<'a>(&'a self, time: Timestamp, on_read: &'a dyn Fn(u64)) -> Reader<'a> {
+        let RemoteHost { declared, absent_fields, .. } = self;
+        let (link, runtime) = (&self.pool.first, self.threads.commands.handle());
+        Reader { declared, link, runtime, time, on_read, absent_fields }
+    }
+}
+
 impl Swappable for RemoteHost {
     fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String> {
         if !self.declared.reads_samples {
             return self.host.read_all(chunks, on_read);
         }
         let (pending, _) = HostState::read(chunks).map_err(|error| error.to_string())?;
-        let reader = Reader {
-            declared: &self.declared,
-            link: &self.pool.first,
-            runtime: self.threads.commands.handle(),
-            time: time_of(&pending),
-            on_read,
-            absent_fields: &self.absent_fields,
-        };
-        reader.read_all(&pending, self.containers())
+        self.reader(time_of(&pending), on_read).read_all(&pending, self.containers())
+    }
+
+    fn read_rows(
+        &self,
+        rows: Batches<'_, '_>,
+        time: Timestamp,
+        on_batch: &dyn Fn() -> Result<(), String>,
+    ) -> Result<(), String> {
+        if !self.declared.reads_samples {
+            return Ok(());
+        }
+        for (container, batch) in rows {
+            self.reader(time, &drop).read_batch(container, batch)?;
+            on_batch()?;
+        }
+        Ok(())
     }
 
     fn export(&self, to: mpsc::Sender<Result<Roots, String>>) {
@@ -223,6 +239,10 @@ impl Swappable for RemoteHost {
 }
 
 impl Observation for RemoteHost {
+    fn time(&self) -> Timestamp {
+        self.host.time()
+    }
+
     fn due(&self) -> Option<Timestamp> {
         self.host.due()
     }

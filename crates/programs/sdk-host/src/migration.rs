@@ -12,6 +12,7 @@ use smr_proto::v1::step::End;
 use smr_proto::v1::turn::Turn;
 use smr_proto::v1::{self, Entry, Start, Step};
 use smr_schema::json;
+use smr_state::hosting::NOT_ONLINE;
 use smr_state::{Batch, Converted, Converter, Migration, Place, State, Unconverted};
 use smr_wire::{ClientId, Timestamp};
 
@@ -107,7 +108,7 @@ impl Conversion {
         loop {
             let step = smr_scheduler::compute_elsewhere(step(&mut remote, turn)).await?;
             if *is_online && !step.operations.is_empty() {
-                return Err(failed("it uses a collection, unlike in the rehearsal; repeat the release"));
+                return Err(failed(NOT_ONLINE));
             }
             let mut result = None;
             for operation in step.operations {

@@ -60,6 +60,17 @@ impl Reader<'_> {
         Ok(report)
     }
 
+    /// Decodes encoded entries, if they are of a table or a cell.
+    pub(crate) fn read_batch(&self, name: &str, batch: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
+        let has_rows = |it: &Container| it.name == name && matches!(it.kind(), Kind::Table | Kind::Cell);
+        let Some((index, container)) = (0..).zip(&self.declared.containers).find(|(_, it)| has_rows(it))
+        else {
+            return Ok(());
+        };
+        let read = migration::decoded(batch).and_then(|entries| self.decode(index, &entries));
+        read.map_err(|failure| unreadable(container, failure))
+    }
+
     fn read_pending(&self, state: &HostState) -> Result<Report, String> {
         let waiting = state.waiting_of_clients().map(|waiting| (Origin::Client, waiting.command.to_vec()));
         let mut pending =
@@ -129,12 +140,7 @@ impl Reader<'_> {
             Ok(())
         };
         let all = state.with_batches(&container.name, |batches| batches.map(&mut read).find_map(Result::err));
-        if let Some(Unconverted { key, why, .. }) = all {
-            return Err(format!(
-                "it cannot read {}: {why}",
-                entry_name(&container.name, &key.unwrap_or_default())
-            ));
-        }
+        all.map_or(Ok(()), |failure| Err(unreadable(container, failure)))?;
         let absent = fields.absent().map(|field| (container.name.clone(), field.clone()));
         self.absent_fields.lock().unwrap_or_else(PoisonError::into_inner).extend(absent);
         let unknown = |(field, rows)| {
@@ -213,6 +219,10 @@ impl Reader<'_> {
         });
         Running(answered)
     }
+}
+
+fn unreadable(container: &Container, Unconverted { key, why, .. }: Unconverted) -> String {
+    format!("it cannot read {}: {why}", entry_name(&container.name, &key.unwrap_or_default()))
 }
 
 /// The agreed time of a state, or else that of this machine.

@@ -25,6 +25,7 @@
 mod batch;
 pub mod call;
 mod cell;
+mod changed_rows;
 mod chunk;
 mod contents;
 mod cut;
@@ -53,6 +54,7 @@ mod page;
 mod pages;
 mod paging;
 mod place;
+mod prepared;
 mod read_ranges;
 mod record;
 mod run;

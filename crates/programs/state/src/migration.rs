@@ -138,6 +138,10 @@ pub struct Batch {
     pub is_online: bool,
 }
 
+/// Why a conversion fails that has used a container in an online batch.
+#[doc(hidden)]
+pub const NOT_ONLINE: &str = "it uses a collection, unlike in the rehearsal; repeat the release";
+
 /// Why a batch was not converted.
 #[derive(Clone, Debug)]
 pub struct Unconverted {
@@ -176,7 +180,10 @@ where
                     let new = convert(key, old).await;
                     new.as_ref().map(borsh::to_vec).transpose().map_err(|error| error.to_string())
                 };
-                let converted = unless_panicking(converted).await;
+                let (converted, has_waited) = unless_panicking(converted).await;
+                // Each use of a container waits for a lock.
+                let converted =
+                    if batch.is_online && has_waited { Err(NOT_ONLINE.into()) } else { converted };
                 values.push(converted.map_err(|why| Unconverted::new(Some(key), why))?);
             }
             Ok(values)
@@ -184,12 +191,17 @@ where
     })
 }
 
-/// Turns a panic into an error with its message. The scheduler would keep neither that nor the key.
-async fn unless_panicking<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let mut work = pin!(work);
+/// Turns a panic into an error with its message. The scheduler would keep neither that nor the key. Also
+/// returns whether the work has waited.
+async fn unless_panicking<T>(work: impl Future<Output = Result<T, String>>) -> (Result<T, String>, bool) {
+    let (mut work, mut polls) = (pin!(work), 0_u64);
     let failed = |panic: Box<dyn Any + Send>| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
         Poll::Ready(Err(format!("it panicked: {}", text.unwrap_or("without a message"))))
     };
-    poll_fn(|cx| catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))).unwrap_or_else(failed)).await
+    let result = poll_fn(|cx| {
+        polls += 1;
+        catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))).unwrap_or_else(failed)
+    });
+    (result.await, polls > 1)
 }

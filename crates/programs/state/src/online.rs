@@ -18,9 +18,11 @@ use crate::tree::{Block, Load, Tree};
 pub struct OnlineConversion {
     /// Keeps its blocks and pages unchanged, and their addresses in use.
     source: Vec<Tree>,
-    target: Vec<Tree>,
+    pub(super) target: Vec<Tree>,
     /// By the address of the source.
     blocks: BTreeMap<usize, ConvertedBlock>,
+    /// The result of the next pass, if another process has [prepared](crate::prepared) it.
+    pub(super) prepared: Option<Vec<Tree>>,
 }
 
 struct ConvertedBlock {
@@ -45,6 +47,9 @@ struct Row<'a> {
 impl OnlineConversion {
     /// Converts the stripes in `source`.
     pub(super) fn pass(&mut self, source: &[Tree], convert: Convert<'_>) -> Result<Vec<Tree>, String> {
+        if let Some(target) = self.prepared.take() {
+            return Ok(target);
+        }
         let (mut stale, mut changed) = (std::mem::take(&mut self.blocks), Vec::new());
         let mut blocks = BTreeMap::new();
         for (stripe, tree) in source.iter().enumerate() {
@@ -65,7 +70,7 @@ impl OnlineConversion {
         let joined =
             |tree: &Tree| Tree::joined(tree.shared_blocks().iter().map(|it| &blocks[&address(it)].tree));
         let target: Vec<Tree> = source.iter().map(joined).collect();
-        *self = OnlineConversion { source: source.to_vec(), target: target.clone(), blocks };
+        *self = OnlineConversion { source: source.to_vec(), target: target.clone(), blocks, prepared: None };
         Ok(target)
     }
 

@@ -29,6 +29,19 @@ impl Stored {
         Stored::read_as(chunks, &BTreeMap::new())
     }
 
+    /// Reads the chunks of a later state. It does not check the pages again that this one has too.
+    pub fn read_later(&self, chunks: &[Chunk]) -> Result<Stored, RestoreError> {
+        let mut known = BTreeMap::new();
+        for TableHead { name, blocks } in head::read_head(chunks)?.tables {
+            let table = untyped(&name, blocks.len())?;
+            if self.trees(&name).len() == blocks.len() {
+                table.replace(self.trees(&name).to_vec());
+            }
+            known.insert(name, table);
+        }
+        Stored::read_as(chunks, &known)
+    }
+
     /// Also checks that the entries of the `declared` containers are of their types.
     pub(super) fn read_as(
         chunks: &[Chunk],

@@ -10,6 +10,7 @@ pub mod local;
 pub(crate) mod locks;
 pub(crate) mod log_file;
 pub mod members;
+pub(crate) mod prepared;
 pub mod program;
 pub(crate) mod public_file;
 pub mod rewritten;
@@ -24,5 +25,8 @@ pub(crate) const RAN_FILE: &str = "ran";
 
 pub const GENESIS_BYTES_MAX: usize = 1 << 20;
 
-/// The file with that result, in the directory of the replica.
+/// The result of a reversal, during a rehearsal.
 pub const REVERSED_FILE: &str = "reversed.state";
+
+/// The converted tables and new indexes of a release, while the replica replaces its process.
+pub const PREPARED_FILE: &str = "prepared.state";

@@ -8,6 +8,8 @@ pub(crate) mod listener;
 pub mod misbehave;
 pub(crate) mod next_program;
 pub mod node;
+pub(crate) mod parent_link;
 pub(crate) mod peer_questions;
 pub(crate) mod peers;
+pub(crate) mod preparer_messages;
 pub mod threads;

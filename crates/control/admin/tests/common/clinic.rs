@@ -38,7 +38,7 @@ pub(crate) fn version() -> Option<char> {
 
 /// Books places. Each version answers differently. Version `R` cannot read a state, and `H` never has.
 /// Versions `M` and `D` migrate; `M` fails at the place `odd`, except in a rehearsal. Version `U`
-/// renames its table without a migration.
+/// renames its table without a migration. Version `O` never converts in a replica.
 struct Clinic {
     version: char,
     /// Whether the file `closed` lay beside the service's home at the start. It stands for a changed package.
@@ -68,11 +68,30 @@ impl Clinic {
             state.migrate(Migration::rename("bookings", "places", "bookings"));
             state.migrate(Migration::convert_reversibly("marks", "bookings", mark, unmark));
         }
+        if version() == Some('O') {
+            let shout = async |_: String, by: String| {
+                wait_in_preparer();
+                Some(format!("{by}!"))
+            };
+            state.migrate(Migration::convert("shouts", "places", shout));
+        }
         if version() == Some('D') {
             state.migrate(Migration::drop("tidy", "drafts"));
         }
         let is_closed = std::env::current_exe().unwrap().ancestors().any(|dir| dir.join("closed").exists());
         Clinic { version: version().unwrap(), is_closed, state, places }
+    }
+}
+
+/// Leaves a mark in the folder `gate` beside the service's home, and waits until that folder is gone.
+fn wait_in_preparer() {
+    let verb = std::env::args().nth(1).unwrap();
+    assert_ne!(verb, "replica", "clients would wait for this conversion");
+    let program = std::env::current_exe().unwrap();
+    for gate in program.ancestors().map(|dir| dir.join("gate")).filter(|_| verb == "prepare") {
+        while File::create(gate.join(std::process::id().to_string())).is_ok() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 }
 

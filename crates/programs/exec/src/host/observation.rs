@@ -16,6 +16,9 @@ use crate::timers::TimerSummary;
 
 /// A view of a host. No call changes the result of a slot, and each computes only its own answer.
 pub trait Observation {
+    /// The agreed time of the last slot that has begun a task.
+    fn time(&self) -> Timestamp;
+
     /// The time of the earliest delayed command or end of a wait, as a hint for proposers. A delayed command
     /// starts only in a slot with [`SlotWork::timers`](super::SlotWork::timers), and a wait ends there.
     fn due(&self) -> Option<Timestamp>;
@@ -50,6 +53,10 @@ pub trait Observation {
 }
 
 impl<A: Application> Observation for Host<A> {
+    fn time(&self) -> Timestamp {
+        self.0.queue().time
+    }
+
     fn due(&self) -> Option<Timestamp> {
         let queue = self.0.queue();
         let (carried, is_state_full) =

@@ -5,7 +5,7 @@ use std::sync::mpsc::Sender;
 
 use smr_state::hosting::Stored;
 use smr_state::{Batch, Chunk, Converted, Converter, RestoreError, Section, State};
-use smr_wire::Slot;
+use smr_wire::{Slot, Timestamp};
 
 use super::migrations::unless_panicking;
 use super::pending::PendingCommand;
@@ -28,6 +28,9 @@ pub(super) enum Part {
     Chunks(Vec<Chunk>),
 }
 
+/// Encoded entries, each batch with the name of its container.
+pub type Batches<'a, 'b> = &'a mut dyn Iterator<Item = (&'b str, Vec<(Vec<u8>, Vec<u8>)>)>;
+
 pub(super) type Exported = Sender<Result<Roots, String>>;
 
 impl Roots {
@@ -36,6 +39,15 @@ impl Roots {
     pub fn read(chunks: &[Chunk]) -> Result<Roots, RestoreError> {
         HostState::read(chunks)
             .map(|(host, chunks)| Roots { host, application: Part::Chunks(chunks.to_vec()) })
+    }
+
+    /// The containers. `None` if the application has a snapshot of its own.
+    #[must_use]
+    pub fn into_tables(self) -> Option<Stored> {
+        match self.application {
+            Part::Tables(stored) => Some(stored),
+            Part::Chunks(chunks) => Stored::read(&chunks).ok(),
+        }
     }
 }
 
@@ -48,6 +60,21 @@ pub trait Swappable {
     /// # Errors
     /// The application would refuse a waiting command, or cannot read a row or a waiting event.
     fn read_all(&self, chunks: &[Chunk], on_read: &dyn Fn(u64)) -> Result<Report, String>;
+
+    /// Decodes rows at the agreed `time`, if the types of the program may refuse more than its containers do.
+    /// It calls `on_batch` after each batch.
+    ///
+    /// # Errors
+    /// The program cannot read a row, or `on_batch` fails.
+    fn read_rows(
+        &self,
+        rows: Batches<'_, '_>,
+        time: Timestamp,
+        on_batch: &dyn Fn() -> Result<(), String>,
+    ) -> Result<(), String> {
+        let _ = (rows, time, on_batch);
+        Ok(())
+    }
 
     /// Sends the state. Only idle slots may have followed the last checkpoint or restore, so that this pause
     /// changes no schedule.

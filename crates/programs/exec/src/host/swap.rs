@@ -15,13 +15,13 @@ use std::sync::{Arc, mpsc};
 use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
-use smr_state::hosting::{IndexBuilds, Migrator, OnlineConversion, Stored};
+use smr_state::hosting::{IndexBuilds, Migrator, Needs, OnlineConversion, Prepared, Stored};
 use smr_state::{Batch, Chunk, Converter, State, Unconverted};
 use smr_wire::Timestamp;
 
 use super::migrations::unless_panicking;
 use super::roots::Part;
-pub use super::roots::{Roots, Swappable};
+pub use super::roots::{Batches, Roots, Swappable};
 use super::tentative::SlotEnd;
 use super::{AnyHost, HostState};
 
@@ -45,9 +45,14 @@ pub struct Transition {
     migrating: Migrating,
     time: Timestamp,
     seen: Stored,
+    /// No earlier than the writes in `seen`. A type may refuse a date in the future.
+    seen_at: Timestamp,
     /// Of the reverser and of the next host, each by the position of the migration.
     conversions: [BTreeMap<usize, OnlineConversion>; 2],
     indexes: IndexBuilds,
+    /// The migrated rows that the next program has read. `None` before the first pass.
+    read: Option<Stored>,
+    prepared: Option<Prepared>,
 }
 
 impl Transition {
@@ -65,14 +70,24 @@ impl Transition {
             migrating,
             time,
             seen: Stored::default(),
+            seen_at: time,
             conversions: Default::default(),
             indexes: IndexBuilds::default(),
+            read: None,
+            prepared: None,
         }
     }
 
     /// Notes the rows that `current` has now. Returns false if a command has kept some of them locked.
     pub fn glance(&mut self, current: &dyn AnyHost) -> bool {
-        current.observe().containers().is_none_or(|state| state.glance(&mut self.seen))
+        let is_whole = current.observe().containers().is_none_or(|state| state.glance(&mut self.seen));
+        self.seen_at = self.time.max(current.observe().time());
+        is_whole
+    }
+
+    /// As [`Transition::glance`], for rows that have come from another process.
+    pub fn see(&mut self, rows: Stored) {
+        self.seen = rows;
     }
 
     /// Converts, indexes, checks and hashes the noted rows, which shortens [`Transition::take_over`].
@@ -83,7 +98,23 @@ impl Transition {
         let (next, is_online) = (Arc::clone(&self.next), self.migrating.is_online);
         let Some(state) = next.observe().containers().filter(|_| is_online) else { return Ok(()) };
         let (stored, _) = self.migrate(self.seen.clone(), on_batch)?;
-        state.check(&stored).map_err(|error| error.reason().to_owned())
+        state.check(&stored).map_err(|error| error.reason().to_owned())?;
+        self.read.get_or_insert_default();
+        self.read_written(&stored, on_batch)
+    }
+
+    /// The results of the last pass, for a process that takes the same rows over.
+    ///
+    /// # Errors
+    /// An index refuses these rows.
+    pub fn results(&self) -> Result<Prepared, String> {
+        self.next.observe().containers().map_or(Ok(()), |state| self.indexes.check(state))?;
+        Prepared::of(&self.seen, &self.conversions[1], &self.indexes)
+    }
+
+    /// Spares [`Transition::take_over`] the work that another process has done, if that had the same rows.
+    pub fn offer(&mut self, prepared: Prepared) {
+        self.prepared = self.migrating.is_online.then_some(prepared);
     }
 
     /// Gives the next host its state. [`SlotEnd::changes`] covers what the migrations have made of it.
@@ -100,11 +131,29 @@ impl Transition {
             }
             Part::Chunks(_) => return self.next.swap().import(roots),
         };
+        if let (Some(prepared), Some(state)) = (self.prepared.take(), self.next.observe().containers())
+            && let Some(part) = Needs::of(state).part_of(&stored)
+        {
+            prepared.supply(&part, &mut self.conversions[1], &mut self.indexes);
+        }
         let (stored, digest) = self.migrate(stored, on_batch)?;
         self.next.observe().containers().map_or(Ok(()), |state| self.indexes.check(state))?;
+        self.seen_at = self.time.max(roots.host.time);
+        self.read_written(&stored, on_batch)?;
         let mut end = self.next.swap().import(Roots { application: Part::Tables(stored), ..roots })?;
         end.changes = digest;
         Ok(end)
+    }
+
+    /// Clients may have written a row after the rehearsal that the next program cannot read. Without an
+    /// earlier pass, clients would wait for all rows, so it reads none.
+    fn read_written(&mut self, stored: &Stored, on_batch: OnBatch<'_>) -> Result<(), String> {
+        let Some(read) = &mut self.read else { return Ok(()) };
+        self.next
+            .swap()
+            .read_rows(&mut stored.written_since(read), self.seen_at, &|| on_batch(&*self.next, 0))?;
+        read.clone_from(stored);
+        Ok(())
     }
 
     /// The migrated state, with its digest unless it is unchanged.

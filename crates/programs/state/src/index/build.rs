@@ -2,11 +2,10 @@
 //! each pass reads only the pages that have changed since the last one, and its result does not depend on
 //! that one.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use super::layout::{Change, Layout};
+use crate::changed_rows::changed_rows;
 use crate::index_definition::IndexError;
 use crate::migration_report::counted;
 use crate::shown::shown;
@@ -22,7 +21,7 @@ pub(super) struct Build {
     /// Keeps its blocks and pages unchanged, and their addresses in use.
     rows: Vec<Tree>,
     layout: Layout,
-    entries: Tree,
+    pub(super) entries: Tree,
     /// By the key of the row.
     refused: BTreeMap<Vec<u8>, IndexError>,
     /// The fields of several rows in a unique index.
@@ -67,20 +66,16 @@ impl Build {
 
     /// The changes of entries since the last pass, sorted.
     fn changes(&mut self, index: &Indexed, rows: &[Tree]) -> Vec<Change> {
-        let (before, empty) = (std::mem::replace(&mut self.rows, rows.to_vec()), Tree::default());
-        let mut changes = Vec::new();
-        for stripe in 0..before.len().max(rows.len()) {
-            for (key, values) in differences([&before[..], rows].map(|all| all.get(stripe).unwrap_or(&empty)))
-            {
-                let [old, new] = values.map(|value| index.entry(key, value));
-                match &new {
-                    Ok(_) => self.refused.remove(key),
-                    Err(error) => self.refused.insert(key.to_vec(), error.clone()),
-                };
-                if old != new {
-                    changes.extend(old.ok().flatten().map(|old| (old.key, None)));
-                    changes.extend(new.ok().flatten().map(|new| (new.key, Some(new.value))));
-                }
+        let (before, mut changes) = (std::mem::replace(&mut self.rows, rows.to_vec()), Vec::new());
+        for (key, values) in changed_rows([&before, rows]) {
+            let [old, new] = values.map(|value| index.entry(key, value));
+            match &new {
+                Ok(_) => self.refused.remove(key),
+                Err(error) => self.refused.insert(key.to_vec(), error.clone()),
+            };
+            if old != new {
+                changes.extend(old.ok().flatten().map(|old| (old.key, None)));
+                changes.extend(new.ok().flatten().map(|new| (new.key, Some(new.value))));
             }
         }
         changes.sort_unstable();
@@ -88,35 +83,14 @@ impl Build {
     }
 }
 
-/// The rows in which two trees differ, with the value in each.
-fn differences(trees: [&Tree; 2]) -> impl Iterator<Item = (&[u8], [Option<&[u8]>; 2])> {
-    let blocks = unshared(trees.map(|tree| tree.shared_blocks().iter().collect()));
-    let pages =
-        unshared(blocks.map(|blocks| blocks.into_iter().flat_map(|block| block.pages().iter()).collect()));
-    let [mut old, mut new] = pages.map(|pages| pages.into_iter().flat_map(|page| page.rows()).peekable());
-    let rows = std::iter::from_fn(move || {
-        let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.0.cmp(new.0));
-        let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
-        Some((old.or(new)?.0, [old, new].map(|row| row.map(|(_, value)| value))))
-    });
-    rows.filter(|(_, [old, new])| old != new)
-}
-
-/// Each list without the items that the other one has too.
-fn unshared<T>(mut lists: [Vec<&Arc<T>>; 2]) -> [Vec<&Arc<T>>; 2] {
-    let addresses = lists.each_ref().map(|list| BTreeSet::from_iter(list.iter().copied().map(Arc::as_ptr)));
-    for (list, other) in lists.iter_mut().zip(addresses.iter().rev()) {
-        list.retain(|item| !other.contains(&Arc::as_ptr(item)));
-    }
-    lists
-}
-
 #[cfg(test)]
 mod tests {
     use std::ops::Bound;
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
     use super::*;
+    use crate::changed_rows::unshared;
     use crate::page::Page;
     use crate::{State, Table};
 

@@ -25,7 +25,11 @@ use crate::{BATCH_ENTRIES_MAX, Chunk, State};
 /// The builds of the indexes that a state lacks, by container.
 #[derive(Default)]
 #[doc(hidden)]
-pub struct IndexBuilds(BTreeMap<Arc<str>, Build>);
+pub struct IndexBuilds {
+    builds: BTreeMap<Arc<str>, Build>,
+    /// The results of the next pass, if another process has [prepared](crate::prepared) them.
+    pub(crate) prepared: BTreeMap<Arc<str>, Vec<Tree>>,
+}
 
 #[doc(hidden)]
 impl IndexBuilds {
@@ -33,13 +37,15 @@ impl IndexBuilds {
     pub fn pass(&mut self, state: &State, stored: &mut Stored) -> bool {
         let had_others = !state.has_indexes_of(stored.tables.keys().map(|name| &**name));
         stored.tables.retain(|name, _| !is_index(name) || state.declares(name));
-        self.0.retain(|name, _| !stored.tables.contains_key(name));
+        self.builds.retain(|name, _| !stored.tables.contains_key(name) && !self.prepared.contains_key(name));
         for index in &state.indexes {
             let name = &index.entries.name;
             if !stored.tables.contains_key(name) {
-                let build = self.0.entry(Arc::clone(name)).or_default();
-                let entries = build.pass(index, stored.trees(&index.definition.table));
-                stored.tables.insert(Arc::clone(name), vec![entries]);
+                let entries = self.prepared.remove(name).unwrap_or_else(|| {
+                    let build = self.builds.entry(Arc::clone(name)).or_default();
+                    vec![build.pass(index, stored.trees(&index.definition.table))]
+                });
+                stored.tables.insert(Arc::clone(name), entries);
             }
         }
         had_others
@@ -48,8 +54,13 @@ impl IndexBuilds {
     /// Fails if an index refuses rows of the last pass.
     pub fn check(&self, state: &State) -> Result<(), String> {
         let check =
-            |index: &Arc<Indexed>| self.0.get(&index.entries.name).map_or(Ok(()), |it| it.check(index));
+            |index: &Arc<Indexed>| self.builds.get(&index.entries.name).map_or(Ok(()), |it| it.check(index));
         state.indexes.iter().try_for_each(check)
+    }
+
+    /// The containers that the last pass has built.
+    pub(crate) fn results(&self) -> impl Iterator<Item = (Arc<str>, Vec<Tree>)> {
+        self.builds.iter().map(|(name, build)| (Arc::clone(name), vec![build.entries.clone()]))
     }
 }
 

@@ -33,12 +33,14 @@ use crate::process::comparison;
 use crate::process::core_dumps;
 use crate::process::exit_report::{self, ExitReport};
 use crate::process::log::{self, LOG_FILE};
+use crate::process::preparer;
 use crate::process::rehearsal;
 use crate::process::replacement;
 use crate::process::replay;
 use crate::process::running;
 use crate::process::serve::{Listen, NodeError, NodeOptions, Stopped, run};
 use crate::run::applications::Applications;
+use crate::run::preparer_messages;
 use crate::threads::Threads;
 use crate::trusted::inside;
 use crate::trusted::{Backing, CoreOptions, Program};
@@ -60,6 +62,7 @@ pub fn main<A: Application>(name: &str, make: impl Fn() -> A + Send + Sync + 'st
         Some("replica") => replica(arguments, &Applications::of(name, make)),
         Some(inside::VERB) => inside::run(arguments),
         Some(rehearsal::VERB) => rehearsal::run(arguments, &Applications::of(name, make)),
+        Some(preparer_messages::VERB) => preparer::run(&Applications::of(name, make)),
         Some(replay::VERB) => replay::run(arguments, &Applications::of(name, make)),
         Some(comparison::VERB) => comparison::run(arguments, &Applications::of(name, make)),
         Some("name") => {

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Conversions run in two processes, one after the other, and their results are compared. The first one
-//! tries them [online](smr_exec::host::swap), if the application has a process of its own. A reversal also
-//! reports the values that do not survive a round trip.
+//! tries them [online](smr_exec::host::swap). A reversal also reports the values that do not survive a round
+//! trip.
 
 mod findings;
 pub(super) mod offline;
@@ -37,8 +37,8 @@ use smr_state::{Chunk, MigrationReport};
 use smr_text::untrusted::one_line;
 
 use crate::clock::clock;
-pub use crate::dir::REVERSED_FILE;
 use crate::dir::initial_state::{read_chunks, write_chunks};
+pub use crate::dir::{PREPARED_FILE, REVERSED_FILE};
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::run::applications::Applications;
@@ -235,8 +235,16 @@ fn perform(
     let converts = rehearsal.converts(tried.host(), task.reverses.as_deref());
     let mut ordinal = "second";
     let mut next = || std::mem::replace(&mut ordinal, "third");
-    if converts && matches!(runs, Runs::BesideEachHost) && rehearsal.has_time() {
-        online = tried.migrate_online(task).ok();
+    let may_be_online = match runs {
+        // The release of an earlier version stops the replicas, and conversions in Rust get no time.
+        Runs::InThisProcess => task.reverses.is_none(),
+        Runs::BesideEachHost => rehearsal.has_time(),
+    };
+    if converts && may_be_online {
+        online = match runs {
+            Runs::InThisProcess => second::migrate_online(task).ok(),
+            Runs::BesideEachHost => tried.migrate_online(task).ok(),
+        };
         tried = Tried::start(applications, task)?.again(next());
     }
     if converts && online.is_none() {
@@ -285,9 +293,7 @@ fn perform(
     print_report(&report);
     RUNS_COMMANDS.store(true, Ordering::Relaxed);
     let mut complete = rehearsal.examine(&mut tried)?;
-    // A Rust program gets the state only at the switch.
-    let builds_at_rest = matches!(runs, Runs::InThisProcess) && !complete.indexes.is_empty();
-    complete.pause_ms = report.pause_ms.map(|ms| if builds_at_rest { took_ms.max(1) } else { ms });
+    complete.pause_ms = report.pause_ms;
     print_report(&complete);
     Ok(complete)
 }

@@ -9,9 +9,9 @@ use smr_wire::Slot;
 use tracing::{info, warn};
 
 use super::{DAMAGED_DIR, DUMP_DIR, STORE_DIR, directory};
-use crate::dir::REVERSED_FILE;
 use crate::dir::initial_state::INITIAL_FILE;
 use crate::dir::log_file::{self, LOG_FILE};
+use crate::dir::{PREPARED_FILE, REVERSED_FILE};
 
 /// Has the slot of the last purge, so that a restart leaves later tracebacks and damaged stores alone.
 const PURGED_FILE: &str = "purged";
@@ -35,7 +35,7 @@ fn erase_once(dir: &Path, folders: &[&str], slot: Slot) -> Result<(), FileError>
         return Ok(());
     }
     folders.iter().try_for_each(|folder| directory::remove(&dir.join(folder)))?;
-    for file in [INITIAL_FILE, REVERSED_FILE] {
+    for file in [INITIAL_FILE, PREPARED_FILE, REVERSED_FILE] {
         if_present(&dir.join(file), |path| fs::remove_file(path))?;
     }
     if_present(&dir.join(LOG_FILE), log_file::purge)?;
@@ -59,14 +59,14 @@ mod tests {
     #[test]
     fn each_purge_erases_the_leftovers_once() {
         let dir = tempfile::tempdir().unwrap();
-        let paths =
-            [INITIAL_FILE, REVERSED_FILE, LOG_FILE, "store-damaged/log-1"].map(|it| dir.path().join(it));
+        let paths = [INITIAL_FILE, PREPARED_FILE, REVERSED_FILE, LOG_FILE, "store-damaged/log-1"]
+            .map(|it| dir.path().join(it));
         let left_after = |slot| {
             fs::create_dir_all(dir.path().join(DAMAGED_DIR)).unwrap();
             paths.iter().for_each(|path| fs::write(path, "ann\n").unwrap());
             erase_once(dir.path(), BESIDE_STORE, Slot(slot)).unwrap();
             paths.iter().filter(|path| fs::read(path).is_ok_and(|bytes| !bytes.is_empty())).count()
         };
-        assert_eq!([4, 4, 9].map(left_after), [0, 4, 0]);
+        assert_eq!([4, 4, 9].map(left_after), [0, 5, 0]);
     }
 }

@@ -1,6 +1,7 @@
 //! Effects and events of a [staged release](crate::staging). The *standby* is the next program on this
 //! machine, until it executes.
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 use smr_exec::host::tentative::SlotEnd;
 use smr_genesis::parameters::scheduling::Scheduling;
@@ -14,7 +15,7 @@ pub enum SwapEffect {
     /// Start a standby in the place of the last one. Its reports name `turn`.
     Prepare { turn: u64, standby: Box<Standby> },
     /// Give the standby the state in these chunks, or else that of the current host. If it needs its own
-    /// process, replace this one instead.
+    /// process, replace this one: at once, or after [`StandbyReport::AwaitsProcess`].
     Switch {
         chunks: Option<Vec<Chunk>>,
         /// Whether the log has decided, so that no number of failed attempts is a reason to stop.
@@ -28,7 +29,7 @@ pub enum SwapEffect {
     Follow(Vec<Digest>),
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub struct Standby {
     /// The number of the order.
     pub order: u32,
@@ -48,5 +49,7 @@ pub enum StandbyReport {
         program: Digest,
         state: SlotEnd,
     },
+    /// Result of [`SwapEffect::Switch`], if the standby has left its work for the process of this build.
+    AwaitsProcess(Digest),
     Failed(String),
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
@@ -34,6 +35,59 @@ app.convert("stamps", "rows", stamp, reverse=lambda ctx, key, row: row)
 @app.command("remind")
 def remind(ctx): ctx.after(timedelta(days=30), "remind")
 "#;
+
+/// In a replica, the stricter version starts only once the test lets it.
+const STRICTER: &str = r#"
+import os, sys, time
+from pydantic import BaseModel, Field, field_validator
+from smrcloud import Application
+limit, gate = int(sys.argv[1]), sys.argv[2]
+class Row(BaseModel):
+    bed: int = Field(lt=limit)
+    since: float
+    @field_validator("since")
+    @classmethod
+    def is_past(cls, since):
+        assert since <= time.time()
+        return since
+app = Application("a")
+rows = app.table("rows", Row)
+while "/staged/" in os.getcwd() and not os.path.exists(gate + ".open"):
+    open(gate, "w") and time.sleep(0.05)
+@app.command
+def put(ctx, bed: int): rows.put(ctx, f"k{bed}", Row(bed=bed, since=time.time()))
+app.run()
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python; .ci/run runs it"]
+async fn a_row_that_is_written_after_the_rehearsal_and_that_the_next_program_cannot_read_cancels_it() {
+    let service = Service::described(PAXOS, "command = ['.venv/bin/python', 'app.py', '100', 'GATE']");
+    service.redescribe("faults = 1", "faults = 0");
+    service.redescribe("paxos", "solo");
+    service.redescribe("GATE", &service.path("gate").display().to_string());
+    symlink(PYTHON.built("venv"), service.path(".venv")).expect("a link");
+    service.write("app.py", STRICTER);
+    service.up_again();
+    service.call("put 1").await;
+    let release_while = async |command| {
+        let mut up = service.command(&["up", &service.description(), "--detach", "--no-supervisor"]);
+        let mut up = up.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        until_by(&mut up, "the replica starts the next version", || service.path("gate").exists()).await;
+        service.call(command).await;
+        service.write("gate.open", "");
+        up.wait_with_output().unwrap()
+    };
+    service.redescribe("'100'", "'10'");
+    let output = release_while("put 50").await;
+    let said = text(&output).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(!output.status.success() && said.contains("cannot read key `k50` of `rows`"), "{said}");
+
+    ["gate", "gate.open"].into_iter().for_each(|file| std::fs::remove_file(service.path(file)).unwrap());
+    service.redescribe("'10'", "'90'");
+    let output = release_while("put 55").await;
+    assert!(output.status.success(), "a row is no later than the clock of its check: {}", text(&output));
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Python; .ci/run runs it"]

@@ -17,6 +17,7 @@ pub(crate) struct Preparation {
     pub(crate) transition: Transition,
     pub(crate) roots: Option<Receiver<Result<Roots, String>>>,
     pub(crate) is_ready: bool,
+    pub(crate) awaits_process: bool,
 }
 
 impl Preparation {
@@ -29,6 +30,9 @@ impl Preparation {
             Seeded::new(seed).run(host.scheduler());
             Ok(())
         };
+        if self.awaits_process {
+            return Ok(Some(StandbyReport::AwaitsProcess(self.next.program)));
+        }
         if let Some(roots) = self.roots.as_ref().and_then(|roots| roots.try_recv().ok()) {
             let state = self.transition.take_over(roots?, &poll)?;
             return Ok(Some(StandbyReport::Switched { program: self.next.program, state }));

@@ -105,7 +105,8 @@ impl World {
         let (next, reverser) =
             (start(standby.plan.builds[0]), migrating.reverses.as_ref().map(|_| start(standby.current).host));
         let transition = Transition::new(Arc::clone(&next.host), reverser, migrating, standby.time);
-        own.standby = Some(Preparation { turn, standby, next, transition, roots: None, is_ready: false });
+        let (roots, is_ready, awaits_process) = (None, false, false);
+        own.standby = Some(Preparation { turn, standby, next, transition, roots, is_ready, awaits_process });
         self.plan_pass(machine, turn);
     }
 
@@ -121,6 +122,14 @@ impl World {
         if preparation.needs_process() && own.disk.is_some() {
             let attempts = self.programs.attempts.entry((machine, preparation.standby.order)).or_default();
             *attempts += 1;
+            // A program with conversions or new indexes first makes its last pass.
+            if *attempts <= attempts_max
+                && preparation.is_ready
+                && preparation.standby.plan.migrating.is_online
+            {
+                preparation.awaits_process = true;
+                return;
+            }
             own.replacement = (*attempts <= attempts_max).then_some(preparation.next.program);
             drop(sender.send(Err("its process ends again and again".into())));
         } else if let Some(chunks) = chunks {

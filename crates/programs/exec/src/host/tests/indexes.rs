@@ -5,13 +5,13 @@ mod notes;
 mod ward;
 
 use self::notes::Notes;
-use self::ward::{Chance, MIGRATIONS, NAMES, Node, Standby, Version, Ward};
+use self::ward::{Chance, MIGRATIONS, NAMES, Node, Standby, Version, Ward, run_batch};
 use smr_state::Migration;
 
 use super::tentative::under;
 use super::*;
 use crate::host::release::{Driven, Rehearsal};
-use crate::host::swap::{Migrating, Roots, Transition};
+use crate::host::swap::{Migrating, Roots, Transition, try_online};
 use crate::host::tentative::SlotMode;
 
 const PLAIN: Version = Version { migrations: 0, has_names: false, beds: None, floor: None };
@@ -32,6 +32,17 @@ fn only_the_rows_at_the_end_of_a_command_have_to_fit() {
     assert!(node.call(&[&format!("put 1 {long} 2;find 9")])[0].ends_with("more than 1024 bytes"));
     assert_eq!(node.call(&[&format!("put 1 {long} 3;find 9;put 1 c 2")]), ["[]"]);
     assert_eq!(node.call(&["check 1;find 1"]), [r#"[(2, ("b", 1)), (1, ("c", 2))]"#]);
+}
+
+#[test]
+fn a_conversion_that_uses_a_container_cannot_run_online() {
+    let chunks = node(PLAIN, "put 1 a 1;visit").checkpoint();
+    let online = |migrations| {
+        let next = Node::new(Ward::new(Version { migrations, ..PLAIN }), 1);
+        try_online(next.host(), &chunks, None, &run_batch).map(drop)
+    };
+    assert_eq!(online(2), Ok(()));
+    assert!(online(3).unwrap_err().ends_with(smr_state::hosting::NOT_ONLINE));
 }
 
 #[test]

@@ -1,13 +1,12 @@
-//! A further process of a Rust program, which only runs the migrations. It gets the copy over a socket on its
-//! standard input, because the replica may have a later state on disk by then.
+//! A further process of a Rust program, which only runs the migrations. It gets the copy from its parent,
+//! because the replica may have a later state on disk by then.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::io::{BufReader, Read};
 use std::process::{ExitCode, exit};
-use std::{env, thread};
+use std::{env, panic, thread};
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use smr_crypto::Digest;
 use smr_exec::host::release::{self, Driven};
 use smr_state::MigrationReport;
 
@@ -15,24 +14,33 @@ use super::tried::{Task, Tried};
 use crate::dir::program;
 use crate::process::core_dumps;
 use crate::run::applications::Applications;
+use crate::run::parent_link;
 
 /// Its last argument, after those of its parent.
 const FLAG: &str = "--only-migrate";
 
-type Answer = Result<Vec<MigrationReport>, String>;
+#[derive(BorshSerialize, BorshDeserialize)]
+enum Way {
+    AtRest,
+    Online,
+}
 
-pub(super) fn migrate(task: &Task) -> Answer {
-    let start = || {
-        let (socket, other_end) = UnixStream::pair()?;
-        let mut command = program::command(&program::this());
-        io::Result::Ok((
-            command.args(env::args_os().skip(1)).arg(FLAG).stdin(OwnedFd::from(other_end)).spawn()?,
-            socket,
-        ))
-    };
-    let (mut child, socket) =
-        start().map_err(|error| format!("cannot start a process for its migrations: {error}"))?;
-    let answer = send(&socket, task).and_then(|()| Answer::deserialize_reader(&mut BufReader::new(&socket)));
+pub(super) fn migrate(task: &Task) -> Result<Vec<MigrationReport>, String> {
+    ask(Way::AtRest, task)
+}
+
+/// See [`Tried::migrate_online`].
+pub(super) fn migrate_online(task: &Task) -> Result<Digest, String> {
+    ask(Way::Online, task)
+}
+
+fn ask<T: BorshDeserialize>(way: Way, task: &Task) -> Result<T, String> {
+    let mut command = program::command(&program::this());
+    command.args(env::args_os().skip(1)).arg(FLAG);
+    let (mut child, socket) = parent_link::spawn(command)
+        .map_err(|error| format!("cannot start a process for its migrations: {error}"))?;
+    let answer = parent_link::send(&socket, &(way, task))
+        .and_then(|()| Result::<T, String>::deserialize_reader(&mut BufReader::new(&socket)));
     drop(socket);
     let status = child.wait().map_err(|error| error.to_string())?;
     answer.map_err(|_| format!("the process of its migrations ended with {status}"))?
@@ -45,22 +53,26 @@ pub(super) fn is_this() -> bool {
 pub(super) fn serve(applications: &Applications) -> ExitCode {
     let _ = core_dumps::forbid();
     let serve = || {
-        let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+        let socket = parent_link::to_parent()?;
         let mut parent = BufReader::new(socket.try_clone()?);
-        let task = Task::deserialize_reader(&mut parent)?;
+        let (way, task) = <(Way, Task)>::deserialize_reader(&mut parent)?;
         // The parent is killed if a migration does not end.
         thread::spawn(move || {
             let _ = parent.read_exact(&mut [0]);
             exit(1)
         });
-        let migrate = |mut tried: Tried| tried.migrate(&task).map(|_| release::migrations(tried.host()));
-        send(&socket, &Tried::start(applications, &task).and_then(migrate))
+        let tried = Tried::start(applications, &task);
+        match way {
+            Way::AtRest => {
+                let migrate = |mut it: Tried| it.migrate(&task).map(|_| release::migrations(it.host()));
+                parent_link::send(&socket, &tried.and_then(migrate))
+            }
+            Way::Online => {
+                // A conversion that needs other containers may panic without them. It then runs at rest.
+                panic::set_hook(Box::new(|_| {}));
+                parent_link::send(&socket, &tried.and_then(|it| it.migrate_online(&task)))
+            }
+        }
     };
     serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
-}
-
-fn send(socket: &UnixStream, message: &impl BorshSerialize) -> io::Result<()> {
-    let mut socket = BufWriter::new(socket);
-    message.serialize(&mut socket)?;
-    socket.flush()
 }

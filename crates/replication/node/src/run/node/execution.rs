@@ -27,7 +27,7 @@ use super::system_commands::{Care, Looker, Needs};
 use super::watchdog::Watchdog;
 use crate::alarm::Ended;
 use crate::clock::clock;
-use crate::dir::delivered;
+use crate::dir::{delivered, prepared};
 use crate::metrics::slot_times::{Executing, RecentSlots, SlotTimes};
 use crate::run::applications::Applications;
 use crate::runtime::Runtime;
@@ -231,7 +231,10 @@ impl Execution {
             SwapEffect::TakeOver(slot) => {
                 return self.take_over(slot).map_err(|it| Ended::NoHost(it.to_string()));
             }
-            SwapEffect::Drop => self.standby.take().and(None),
+            SwapEffect::Drop => {
+                prepared::remove(&self.runtime.addresses.dir);
+                self.standby.take().and(None)
+            }
             SwapEffect::Follow(builds) => delivered::among(&self.runtime.addresses.dir, &builds),
         };
         replacement.map_or(Ok(()), |needs| {

@@ -205,6 +205,10 @@ impl Releases {
             self.swapping.has_switched = true;
             cx.swap(SwapEffect::Switch { chunks: self.resting_state(), is_released: self.swapping.is_due() });
         }
+        if let Some(StandbyReport::AwaitsProcess(program)) = self.swapping.report {
+            self.swapping.report = None;
+            cx.swap(SwapEffect::Follow(vec![program]));
+        }
         if let Some(vote) = self.stage_vote(checkpoints, finishing, cx).filter(|_| !self.swapping.has_offered)
         {
             self.swapping.has_offered = true;

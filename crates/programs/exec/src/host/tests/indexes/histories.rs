@@ -135,7 +135,19 @@ impl History {
             standbys[replica].pass(&self.nodes[replica]);
             self.write();
         }
-        let [one, other] = standbys;
+        let [one, mut other] = standbys;
+        let added = MIGRATIONS.get(self.version.migrations..next.migrations);
+        if added.is_some_and(|added| !added.contains(&"visit")) {
+            let mut preparer = Standby::new([self.version, next], self.chance.below(255));
+            // After a further write, the results are stale.
+            for is_last in [false, self.chance.below(4) > 0] {
+                self.nodes[0].checkpoint();
+                self.seen.extend(preparer.pass_apart(&mut self.nodes[1], &mut other).then_some("prepared"));
+                if !is_last {
+                    self.write();
+                }
+            }
+        }
         let vote = one.switch(&mut self.nodes[0], false);
         assert_eq!(vote, other.switch(&mut self.nodes[1], self.chance.pick(&[false, true])));
         self.conclude(next, vote.err());
@@ -176,7 +188,7 @@ fn an_index_equals_a_filtered_scan_through_writes_refusals_imports_releases_abor
         seen,
         MIGRATIONS
             .into_iter()
-            .chain(["is unique", "on purpose", "cancelled", "reversed", "imported", "appended"])
+            .chain(["is unique", "on purpose", "cancelled", "reversed", "imported", "appended", "prepared"])
             .collect()
     );
 }

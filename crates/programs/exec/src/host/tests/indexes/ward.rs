@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, RangeBounds};
 
+use smr_state::hosting::Needs;
 use smr_state::{Counter, Index, Migration, Page, Paging, Query, Table};
 
 use super::*;
@@ -305,6 +306,18 @@ impl Standby {
         self.transition.catch_up(&run_batch).unwrap();
     }
 
+    /// As [`Standby::pass`] in another process, which has only some tables. Its results go to `successor`.
+    pub(super) fn pass_apart(&mut self, current: &mut Node, successor: &mut Standby) -> bool {
+        let rows = Roots::read(&current.checkpoint()).unwrap().into_tables().unwrap();
+        let Some(part) = Needs::of(self.next.host().observe().containers().unwrap()).part_of(&rows) else {
+            return false;
+        };
+        self.transition.see(part);
+        self.transition.catch_up(&run_batch).unwrap();
+        let results = self.transition.results().map(|it| borsh::from_slice(&smr_wire::encode(&it)).unwrap());
+        results.map(|results| successor.transition.offer(results)).is_ok()
+    }
+
     /// Returns the vote of the replica.
     pub(super) fn switch(mut self, current: &mut Node, has_restarted: bool) -> Result<Digest, String> {
         let (chunks, (to, exported)) = (current.checkpoint(), channel());
@@ -320,7 +333,7 @@ impl Standby {
     }
 }
 
-fn run_batch(host: &dyn AnyHost, seed: u64) -> Result<(), String> {
+pub(super) fn run_batch(host: &dyn AnyHost, seed: u64) -> Result<(), String> {
     Seeded::new(seed).run(host.scheduler());
     Ok(())
 }

@@ -1,0 +1,57 @@
+//! Finds the rows that differ between two copies of a container. It reads no page that they share.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::batch::up_to_a_batch;
+use crate::index_definition::is_index;
+use crate::stored::Stored;
+use crate::tree::Tree;
+
+/// A key, with its value in each copy.
+type ChangedRow<'a> = (&'a [u8], [Option<&'a [u8]>; 2]);
+
+/// Each copy has a tree for each stripe, or none.
+pub(super) fn changed_rows(copies: [&[Tree]; 2]) -> impl Iterator<Item = ChangedRow<'_>> {
+    let stripes = 0..copies[0].len().max(copies[1].len());
+    stripes.flat_map(move |stripe| in_stripe(copies.map(|trees| trees.get(stripe))))
+}
+
+#[doc(hidden)]
+impl Stored {
+    /// The encoded entries that `before` lacks or has with another value, in batches of one container each.
+    pub fn written_since<'a>(
+        &'a self,
+        before: &'a Stored,
+    ) -> impl Iterator<Item = (&'a str, Vec<(Vec<u8>, Vec<u8>)>)> {
+        self.tables.iter().filter(|(name, _)| !is_index(name)).flat_map(|(name, trees)| {
+            let changed = changed_rows([before.trees(name), trees]);
+            let mut written = changed.filter_map(|(key, [_, value])| Some((key, value?)));
+            let batches = std::iter::repeat_with(move || up_to_a_batch(&mut written));
+            batches.take_while(|batch| !batch.is_empty()).map(|batch| (&**name, batch))
+        })
+    }
+}
+
+fn in_stripe(trees: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow<'_>> {
+    let blocks = unshared(trees.map(|tree| tree.into_iter().flat_map(Tree::shared_blocks).collect()));
+    let pages =
+        unshared(blocks.map(|blocks| blocks.into_iter().flat_map(|block| block.pages().iter()).collect()));
+    let [mut old, mut new] = pages.map(|pages| pages.into_iter().flat_map(|page| page.rows()).peekable());
+    let rows = std::iter::from_fn(move || {
+        let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.0.cmp(new.0));
+        let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
+        Some((old.or(new)?.0, [old, new].map(|row| row.map(|(_, value)| value))))
+    });
+    rows.filter(|(_, [old, new])| old != new)
+}
+
+/// Each list without the items that the other one has too.
+pub(super) fn unshared<T>(mut lists: [Vec<&Arc<T>>; 2]) -> [Vec<&Arc<T>>; 2] {
+    let addresses = lists.each_ref().map(|list| BTreeSet::from_iter(list.iter().copied().map(Arc::as_ptr)));
+    for (list, other) in lists.iter_mut().zip(addresses.iter().rev()) {
+        list.retain(|item| !other.contains(&Arc::as_ptr(item)));
+    }
+    lists
+}
