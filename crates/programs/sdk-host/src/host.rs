@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use smr_exec::host::processes::{OwnProcess, ProcessReport, Processes};
 use smr_exec::host::release::Report;
-use smr_exec::host::swap::{Batches, Roots, Swappable};
+use smr_exec::host::swap::{Roots, Swappable};
 use smr_exec::host::tentative::{Root, SlotEnd, SlotMode};
 use smr_exec::host::timers::TimerSummary;
 use smr_exec::host::{BadHostConfig, HostState, Meter, MigrationProgress, Observation, Reads};
 use smr_exec::{AnyHost, Computing, EventSink, Host, HostConfig, HostError, SlotWork, Strategy};
 use smr_scheduler::Scheduler;
+use smr_state::hosting::WrittenBatch;
 use smr_state::{Batch, Chunk, Converted, Converter, Place, State};
 use smr_wire::{Slot, Timestamp};
 
@@ -207,7 +208,7 @@ impl Swappable for RemoteHost {
 
     fn read_rows(
         &self,
-        rows: Batches<'_, '_>,
+        rows: &mut dyn Iterator<Item = WrittenBatch<'_>>,
         time: Timestamp,
         on_batch: &dyn Fn() -> Result<(), String>,
     ) -> Result<(), String> {

@@ -12,6 +12,10 @@ use crate::tree::Tree;
 /// A key, with its value in each copy.
 type ChangedRow<'a> = (&'a [u8], [Option<&'a [u8]>; 2]);
 
+/// The name of a container, and some of its encoded keys and values.
+#[doc(hidden)]
+pub type WrittenBatch<'a> = (&'a str, Vec<(Vec<u8>, Vec<u8>)>);
+
 /// Each copy has a tree for each stripe, or none.
 pub(super) fn changed_rows(copies: [&[Tree]; 2]) -> impl Iterator<Item = ChangedRow<'_>> {
     let stripes = 0..copies[0].len().max(copies[1].len());
@@ -21,10 +25,7 @@ pub(super) fn changed_rows(copies: [&[Tree]; 2]) -> impl Iterator<Item = Changed
 #[doc(hidden)]
 impl Stored {
     /// The encoded entries that `before` lacks or has with another value, in batches of one container each.
-    pub fn written_since<'a>(
-        &'a self,
-        before: &'a Stored,
-    ) -> impl Iterator<Item = (&'a str, Vec<(Vec<u8>, Vec<u8>)>)> {
+    pub fn written_since<'a>(&'a self, before: &'a Stored) -> impl Iterator<Item = WrittenBatch<'a>> {
         self.tables.iter().filter(|(name, _)| !is_index(name)).flat_map(|(name, trees)| {
             let changed = changed_rows([before.trees(name), trees]);
             let mut written = changed.filter_map(|(key, [_, value])| Some((key, value?)));

@@ -2,6 +2,7 @@
 //! work in batches. These items are hidden in the documentation, like the methods of other types that only
 //! the host may call.
 
+pub use crate::changed_rows::WrittenBatch;
 pub use crate::events::{Room, event_bytes, event_key};
 pub use crate::imports::Imports;
 pub use crate::index::IndexBuilds;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-use smr_state::hosting::Stored;
+use smr_state::hosting::{Stored, WrittenBatch};
 use smr_state::{Batch, Chunk, Converted, Converter, RestoreError, Section, State};
 use smr_wire::{Slot, Timestamp};
 
@@ -27,9 +27,6 @@ pub(super) enum Part {
     /// An own snapshot, or a state from disk.
     Chunks(Vec<Chunk>),
 }
-
-/// Encoded entries, each batch with the name of its container.
-pub type Batches<'a, 'b> = &'a mut dyn Iterator<Item = (&'b str, Vec<(Vec<u8>, Vec<u8>)>)>;
 
 pub(super) type Exported = Sender<Result<Roots, String>>;
 
@@ -68,7 +65,7 @@ pub trait Swappable {
     /// The program cannot read a row, or `on_batch` fails.
     fn read_rows(
         &self,
-        rows: Batches<'_, '_>,
+        rows: &mut dyn Iterator<Item = WrittenBatch<'_>>,
         time: Timestamp,
         on_batch: &dyn Fn() -> Result<(), String>,
     ) -> Result<(), String> {

@@ -21,7 +21,7 @@ use smr_wire::Timestamp;
 
 use super::migrations::unless_panicking;
 use super::roots::Part;
-pub use super::roots::{Batches, Roots, Swappable};
+pub use super::roots::{Roots, Swappable};
 use super::tentative::SlotEnd;
 use super::{AnyHost, HostState};
 
