@@ -61,7 +61,7 @@ def _measure_all(root: Path, options: argparse.Namespace) -> None:
             service = Slots(program, root / f"{language}-{protocol}", language=language, protocol=protocol)
             service.fill(options.megabytes)
             usual_s = 0.0
-            # A Rust program contains its replica, and converts at rest.
+            # A Rust program contains its replica, so a migration has the pause of a release.
             for kind in (it for it in options.only if language != "rust" or it in ("release", "interrupt")):
                 waits_s = _measure(service, kind, options)
                 usual_s = max(waits_s.get("none", [usual_s]))
