@@ -105,16 +105,22 @@ class Clients:
     @contextmanager
     def losing_idempotency_keys(self) -> Iterator[None]:
         """No write is open meanwhile, and none that the service keeps is repeated afterwards."""
-        with self._holding_writers():
+        with self._holding_writers(self._writing):
             yield
             self.repeat_no_earlier_write()
 
     @contextmanager
     def without_writes(self) -> Iterator[None]:
         """The wait of the writers counts as no pause."""
-        with self._holding_writers():
+        with self._holding_writers(self._writing):
             yield
             self._resumed_s = time.monotonic()
+
+    @contextmanager
+    def without_teller(self) -> Iterator[None]:
+        """Only the writer behind the public gateway waits."""
+        with self._holding_writers(self._writing[-1:]):
+            yield
 
     def repeat_no_earlier_write(self) -> None:
         with self.lock:
@@ -148,9 +154,9 @@ class Clients:
         return found
 
     @contextmanager
-    def _holding_writers(self) -> Iterator[None]:
+    def _holding_writers(self, locks: Sequence[threading.Lock]) -> Iterator[None]:
         with ExitStack() as held:
-            for writing in self._writing:
+            for writing in locks:
                 require(writing.acquire(timeout=_DEADLINE_S), "a writer has no reply")
                 held.callback(writing.release)
             yield

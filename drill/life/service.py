@@ -4,7 +4,7 @@ import hashlib
 import json
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -64,12 +64,15 @@ class Service:
     def following_the_administrator(self) -> Iterator[None]:
         """Starts the gateways again if that key changes, since the key of the public one follows from it."""
         before = self.administrator()
-        yield
-        require(self.administrator() not in self.model.retired_keys, "the administrator has a rotated key")
-        if self.administrator() != before:
-            self.note("with another key of the administrator")
-            self.command.stop_started()
-            self.start_gateways()
+        # Until then, the service refuses the earlier key of that gateway.
+        with self.clients.without_teller() if self.model.retired_keys else nullcontext():
+            yield
+            after = self.administrator()
+            require(after not in self.model.retired_keys, "the administrator has a rotated key")
+            if after != before:
+                self.note("with another key of the administrator")
+                self.command.stop_started()
+                self.start_gateways()
 
     def note(self, text: str) -> None:
         self.notes.append(text)

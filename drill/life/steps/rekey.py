@@ -10,6 +10,6 @@ IS_LOCAL = True
 
 
 def run(service: Service, random: Random) -> None:
+    service.model.retired_keys.add(service.administrator())
     with service.following_the_administrator():
-        service.model.retired_keys.add(service.administrator())
         service.administer("administrator", "rekey", NAME)
