@@ -13,7 +13,7 @@ mod original;
 
 use std::collections::BTreeMap;
 
-use smr_crypto::Digest;
+use smr_crypto::{Digest, IdentityKey};
 use smr_machines::{Left, Provider, ProviderError};
 use smr_node::backup::{RestoreError, Restored};
 use smr_node::clock;
@@ -34,7 +34,7 @@ use smr_records::record::recovery::OpenRecovery;
 use smr_records::record_store::RecordStore;
 use smr_records::service::{Home, ServiceDir, ServiceError, remove_tree};
 use smr_replica::Rights;
-use smr_replica::restore::after_unused_slots;
+use smr_replica::restore::{admit_builds, after_unused_slots};
 use smr_replica::system::SystemState;
 use smr_wire::{ReplicaId, Timestamp};
 
@@ -216,8 +216,10 @@ async fn create(
     service.keep_genesis(&backup.genesis)?;
     let programs = Programs::of(service);
     let builds = described.keep(&programs, &backup.genesis.application).await.map_err(Box::new)?;
-    programs.run(&Runs::only(builds))?;
     let mut system = after_unused_slots(system, &backup.genesis, clock());
+    let signer = IdentityKey::from_seed(&keys.administrator);
+    admit_builds(&mut system, Vec::from_iter(builds.digests()), &backup.genesis, &signer);
+    programs.run(&Runs::only(builds))?;
     give_rights(&mut system, record, clock());
     create_replicas(service, backup, system, keys, needed(&record.blueprint))
 }

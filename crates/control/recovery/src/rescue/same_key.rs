@@ -20,12 +20,12 @@ use smr_records::record::Record;
 use smr_records::service::ServiceDir;
 use smr_records::{placement, programs};
 use smr_replica::rescue::with_members;
-use smr_replica::restore::after_unused_slots;
+use smr_replica::restore::{after_unused_slots, name_builds};
 use smr_replica::{Genesis, Membership, Reconfiguration, Snapshot};
 use smr_wire::ReplicaId;
 
+use super::RescueError;
 use super::fetching::Directories;
-use super::{RescueError, upgrade};
 use crate::restore::give_rights;
 use crate::rotated_key::{self, AdministratorKey};
 
@@ -120,7 +120,7 @@ pub(super) fn create(
     members::write(&new.path(), &order)?;
     administrator::write_later(&new.path(), genesis, &signer.public())?;
     if let Some(builds) = upgraded {
-        upgrade::name(&mut system, builds, genesis, &signer);
+        name_builds(&mut system, Vec::from_iter(builds.digests()), genesis, &signer);
     }
     next.note_relay(Some(&signer));
     give_rights(&mut system, &next, clock());

@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use smr_crypto::IdentityKey;
 use smr_orchestrator::check_machine;
 use smr_orchestrator::salvage::execution::{Executable, FirstProgram};
 use smr_os::files::FileError;
@@ -13,9 +12,7 @@ use smr_records::builds::{Builds, Program, Runs};
 use smr_records::engines::Engines;
 use smr_records::programs::Programs;
 use smr_records::service::ServiceDir;
-use smr_replica::programs::{Begins, Release};
-use smr_replica::system::SystemState;
-use smr_replica::{Genesis, Order, Snapshot};
+use smr_replica::Snapshot;
 
 use super::RescueError;
 
@@ -86,19 +83,4 @@ pub(super) fn executable(
 pub(super) fn newly_released(programs: &Programs, state: &Snapshot) -> Option<Builds> {
     let staged = programs.runs().ok()??.staged?;
     (state.read().ok()?.0.programs.last()?.builds == staged.plan.builds).then_some(staged.program)
-}
-
-/// Has the state name these builds, as the order of `up` would.
-pub(super) fn name(
-    system: &mut SystemState,
-    builds: &Builds,
-    genesis: &Genesis,
-    administrator: &IdentityKey,
-) {
-    let (service, digests) = (genesis.service(), Vec::from_iter(builds.digests()));
-    if system.programs.last().is_none_or(|last| last.builds != digests) {
-        let release =
-            Release::sign(administrator, service, system.programs.next_number(), Begins::AtOnce, digests);
-        Order::from(release).apply(system, genesis);
-    }
 }

@@ -18,6 +18,8 @@ use smr_genesis::genesis::Genesis;
 use smr_state::{Chunk, Section};
 use smr_wire::{ReplicaId, Slot, Timestamp};
 
+use crate::orders::Order;
+use crate::state::programs::{Begins, Release};
 use crate::state::snapshot::Snapshot;
 use crate::state::staging::Cancellation;
 use crate::state::system::{SystemState, history_after};
@@ -65,6 +67,24 @@ pub fn after_unused_slots(mut system: SystemState, genesis: &Genesis, clock: Tim
     system.staging.cancel(Cancellation::Interrupted);
     skip_lost_orders(&mut system, clock);
     system
+}
+
+/// Has the state name these builds, as the order of `up` would.
+pub fn name_builds(system: &mut SystemState, builds: Vec<Digest>, genesis: &Genesis, signer: &IdentityKey) {
+    if system.programs.last().is_none_or(|last| last.builds != builds) {
+        let number = system.programs.next_number();
+        Order::from(Release::sign(signer, genesis.service(), number, Begins::AtOnce, builds))
+            .apply(system, genesis);
+    }
+}
+
+/// Lets the state of a backup continue with `builds`, which may have another engine or be another program.
+/// These usually wait for their release. But carried tasks would start before it, so then they are named now.
+/// Their migrations cannot be cancelled then, which loses nothing: a restore has no earlier program.
+pub fn admit_builds(system: &mut SystemState, builds: Vec<Digest>, genesis: &Genesis, signer: &IdentityKey) {
+    if system.confirmation.has_carried() {
+        name_builds(system, builds, genesis, signer);
+    }
 }
 
 /// Ends all that was under way in a state from a point in time, so that the restored service adds nothing by
@@ -123,10 +143,11 @@ mod tests {
     use smr_wire::{ClientId, ConfigurationNumber, SessionId};
 
     use super::*;
+    use crate::TimerOrder;
     use crate::common::{ADMINISTRATOR, genesis, key};
     use crate::state::configuration::tests::readmission;
     use crate::state::confirmation::{Command, Work};
-    use crate::{Order, TimerOrder};
+    use crate::state::programs::Running;
 
     const MADE: Timestamp = Timestamp(1_800_000_000_000);
 
@@ -198,6 +219,21 @@ mod tests {
         assert_eq!(drop_unfinished(&mut system), 1);
         assert!(matches!(Vec::from_iter(system.confirmation.carried())[..], [Work::Refused { .. }]));
         assert_eq!(system.programs.last().unwrap().builds, old);
+    }
+
+    #[test]
+    fn other_builds_continue_a_backup_with_carried_tasks_and_otherwise_wait_for_their_release() {
+        let (genesis, [old, new]) = (genesis(ProtocolName::Pbft, 1), [1, 2].map(|build| Digest([build; 32])));
+        let mut system = SystemState::new(&genesis);
+        system.programs.swap(vec![old], Slot(1));
+        let executes = |mut system: SystemState| {
+            admit_builds(&mut system, vec![new], &genesis, &key(ADMINISTRATOR));
+            system.programs.allow(Running { program: new, ..Running::default() }).is_ok()
+        };
+        assert!(!executes(system.clone()));
+        let key = (ClientId(key(7).public()), CommandId::opening(1));
+        system.confirmation.push(Work::Refused { key, why: String::new() });
+        assert!(executes(system));
     }
 
     #[test]
