@@ -61,8 +61,10 @@ def describe(folder: Path, version: Version, protocol: str, sections: str, *, is
 
 
 def describe_command(folder: Path, command: list[str], protocol: str, *, is_offered: bool = False) -> None:
-    """An offer fuzzes each program, and chooses the distance of checkpoints itself."""
-    settings = 'idempotency_ms = "7 d"\ncommand_ms = 1000' + ("" if is_offered else "\ncheckpoint_slots = 16")
+    """An offer fuzzes each program, and chooses the distance of checkpoints and the cache itself."""
+    # The cache has room for about a tenth of the pages, so each step meets evicted ones.
+    own = "" if is_offered else '\ncheckpoint_slots = 16\ncache_bytes = "8 KiB"'
+    settings = 'idempotency_ms = "7 d"\ncommand_ms = 1000' + own
     application, fuzz = f"command = {json.dumps(command)}", "required" if is_offered else "off"
     describe_application(folder, application, protocol, settings=settings, fuzz=fuzz)
 

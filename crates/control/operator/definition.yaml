@@ -117,6 +117,7 @@ spec:
                     # cargo xtask reference, settings: begin
                     blocks_bytes_max: {"description":"Most bytes of these blocks. Default: 268435456.","x-kubernetes-preserve-unknown-fields":true}
                     blocks_kept: {"description":"Most blocks of replies that a replica stores for repeated requests. Default: 2048.","x-kubernetes-preserve-unknown-fields":true}
+                    cache_bytes: {"description":"Most bytes of the state's pages that a replica keeps in memory. Default: 0.","x-kubernetes-preserve-unknown-fields":true}
                     ceremony_ms: {"description":"Time for which key generation waits for late participants once enough have confirmed. Default: 2000.","x-kubernetes-preserve-unknown-fields":true}
                     certified_replies: {"description":"1 if clients need signatures on each reply, even if the protocol assumes that machines only crash. Default: 0.","x-kubernetes-preserve-unknown-fields":true}
                     checkpoint_bytes: {"description":"Most bytes of batches between two checkpoints (M), so that the log stays short with large batches. Default: 33554432.","x-kubernetes-preserve-unknown-fields":true}

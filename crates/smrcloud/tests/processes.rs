@@ -40,6 +40,7 @@ mod mishaps;
 mod monitoring;
 mod moves;
 mod offer;
+mod paging;
 mod places;
 pub(crate) mod project;
 mod rescues;

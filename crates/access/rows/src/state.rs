@@ -154,8 +154,8 @@ impl<'a> State<'a> {
     pub fn load(&mut self, container: &Container) -> Result<Load, StateError> {
         let (mut load, mut pages) = (Load::default(), Pages::new(container.range(), 1));
         while let Some(chunk) = pages.next(&mut self.chunks)? {
-            load.bytes += chunk.bytes().len() as u64;
-            load.entries += checked(chunk)?.count() as u64;
+            load.bytes += chunk.size() as u64;
+            load.entries += checked(&chunk)?.count() as u64;
         }
         Ok(load)
     }
@@ -170,7 +170,7 @@ impl<'a> State<'a> {
     ) -> Result<(), E> {
         let mut pieces = Pages::new(self.application.clone(), 1);
         while let Some(piece) = pieces.next(&mut self.chunks)? {
-            visit(piece.bytes())?;
+            visit(&piece.bytes())?;
         }
         Ok(())
     }

@@ -82,13 +82,14 @@ impl Archive {
         Ok(self.decode::<Manifest>(&base.name())?.header)
     }
 
-    /// The chunks of each section. `progress` gets the number of packs so far, and of all.
-    pub fn sections(
+    /// The chunks of each section, through `load`. `progress` gets the number of packs so far, and of all.
+    pub fn sections<C: Clone>(
         &self,
         base: &Base,
         mut progress: impl FnMut(u64, u64),
-    ) -> Result<Vec<Vec<Vec<u8>>>, Error> {
-        self.assemble(&base.name(), &mut progress)
+        load: fn(Vec<u8>) -> C,
+    ) -> Result<Vec<Vec<C>>, Error> {
+        self.assemble(&base.name(), &mut progress, load)
     }
 
     /// Stores the slots from `first` to `last`, in at most [`PIECE_BYTES_MAX`].
@@ -149,7 +150,12 @@ impl Archive {
     }
 
     /// The sections of the manifest `name`. It fetches each pack once.
-    fn assemble(&self, name: &str, progress: &mut dyn FnMut(u64, u64)) -> Result<Vec<Vec<Vec<u8>>>, Error> {
+    fn assemble<C: Clone>(
+        &self,
+        name: &str,
+        progress: &mut dyn FnMut(u64, u64),
+        load: fn(Vec<u8>) -> C,
+    ) -> Result<Vec<Vec<C>>, Error> {
         let manifest: Manifest = self.decode(name)?;
         let (packs, mut sections) = (manifest.uses(), vec![Vec::new(); manifest.sections.len()]);
         for (done, (pack, uses)) in (1..).zip(&packs) {
@@ -157,8 +163,8 @@ impl Archive {
             for used in uses {
                 let run = chunks.get(used.in_pack.clone()).ok_or_else(|| Error::Damaged(name.to_owned()))?;
                 let section = &mut sections[used.section];
-                section.resize(section.len().max(used.in_section.end), Vec::new());
-                section[used.in_section.clone()].clone_from_slice(run);
+                section.resize(section.len().max(used.in_section.end), load(Vec::new()));
+                section.splice(used.in_section.clone(), run.iter().cloned().map(load));
             }
             progress(done, packs.len() as u64);
         }

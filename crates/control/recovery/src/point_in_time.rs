@@ -211,8 +211,8 @@ impl Recovery<'_> {
     fn fetch(&mut self, base: &Base) -> Result<(Header, Snapshot), Unrecovered> {
         let header = header(self.archive, base)?;
         let progress = |done, of| (self.on_step)(Step::Fetching { base: base.point, done, of });
-        let sections = self.archive.sections(base, progress)?.into_iter();
-        let state = state_of(sections.map(|chunks| chunks.into_iter().map(Chunk::new).collect()).collect());
+        let sections = self.archive.sections(base, progress, Chunk::new)?;
+        let state = state_of(sections);
         let state = state.ok_or_else(|| unusable("its sections are malformed"))?;
         let leaves = state.sections().iter().map(Section::digest).collect();
         verify_state(&header.contents, &header.genesis, &header.certificate, leaves).map_err(unusable)?;

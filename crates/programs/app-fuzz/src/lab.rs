@@ -339,8 +339,10 @@ impl Lab<'_> {
         let replies = tried.outcomes.iter().flatten().chain(&tried.woken).filter_map(answer);
         let written =
             tried.writes.iter().flat_map(|(_, it)| [&it.key[..], it.value.as_deref().unwrap_or_default()]);
-        let snapshot = self.trial.as_ref()?.own_snapshot().into_iter().flatten().map(AsRef::as_ref);
-        let mut sightings = replies.chain(written).chain(snapshot).filter_map(|bytes| calendar.search(bytes));
+        let snapshot = self.trial.as_ref()?.own_snapshot().into_iter().flatten();
+        let in_snapshot = snapshot.filter_map(|chunk| calendar.search(&chunk.bytes()));
+        let mut sightings =
+            replies.chain(written).filter_map(|bytes| calendar.search(bytes)).chain(in_snapshot);
         sightings.find(|it| !self.timeless.contains(&(verb.clone(), discriminant(it))) && !self.explains(it))
     }
 

@@ -95,7 +95,7 @@ impl Relay {
                 Ok(Break(reply)) => return Ok(Ok(reply)),
                 Err(broken) => return Ok(Err(broken)),
             }
-            let now = Instant::now() - run.waited();
+            let now = Instant::now() - run.waited() - smr_state::cache::excused();
             if now > *ends.get_or_insert_with(|| now + READ_LIMITS_MAX * self.pool.read_limit()) {
                 return Err(Abandoned::Lingers);
             }

@@ -1,5 +1,6 @@
 //! The size of the batches in which a migration converts entries.
 
+use crate::row::Row;
 use crate::stripes::DIFFERS;
 
 /// Most entries of a batch. All replicas must have the same value.
@@ -8,12 +9,11 @@ pub const BATCH_ENTRIES_MAX: usize = 256;
 /// A batch ends with the entry that reaches this many bytes. All replicas must have the same value.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// The first readable ones of `entries` that fit into a batch. It consumes no further one.
-pub(super) fn up_to_a_batch<'a>(
-    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-) -> Vec<(Vec<u8>, Vec<u8>)> {
+/// The first readable ones of `rows` that fit into a batch. It consumes no further one.
+pub(super) fn up_to_a_batch(rows: impl Iterator<Item = Row>) -> Vec<(Vec<u8>, Vec<u8>)> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
-    for (key, value) in entries.filter(|(_, value)| *value != DIFFERS).take(BATCH_ENTRIES_MAX) {
+    for row in rows.filter(|row| row.value() != DIFFERS).take(BATCH_ENTRIES_MAX) {
+        let (key, value) = row.pair();
         batch.push((key.to_vec(), value.to_vec()));
         bytes += key.len() + value.len();
         if bytes >= BATCH_BYTES_MAX {

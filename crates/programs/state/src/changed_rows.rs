@@ -6,18 +6,19 @@ use std::sync::Arc;
 
 use crate::batch::up_to_a_batch;
 use crate::index_definition::is_index;
+use crate::row::Row;
 use crate::stored::Stored;
 use crate::tree::Tree;
 
-/// A key, with its value in each copy.
-type ChangedRow<'a> = (&'a [u8], [Option<&'a [u8]>; 2]);
+/// The row of one key in each copy. At least one has it.
+type ChangedRow = [Option<Row>; 2];
 
 /// The name of a container, and some of its encoded keys and values.
 #[doc(hidden)]
 pub type WrittenBatch<'a> = (&'a str, Vec<(Vec<u8>, Vec<u8>)>);
 
 /// Each copy has a tree for each stripe, or none.
-pub(super) fn changed_rows(copies: [&[Tree]; 2]) -> impl Iterator<Item = ChangedRow<'_>> {
+pub(super) fn changed_rows(copies: [&[Tree]; 2]) -> impl Iterator<Item = ChangedRow> {
     let stripes = 0..copies[0].len().max(copies[1].len());
     stripes.flat_map(move |stripe| in_stripe(copies.map(|trees| trees.get(stripe))))
 }
@@ -28,24 +29,25 @@ impl Stored {
     pub fn written_since<'a>(&'a self, before: &'a Stored) -> impl Iterator<Item = WrittenBatch<'a>> {
         self.tables.iter().filter(|(name, _)| !is_index(name)).flat_map(|(name, trees)| {
             let changed = changed_rows([before.trees(name), trees]);
-            let mut written = changed.filter_map(|(key, [_, value])| Some((key, value?)));
+            let mut written = changed.filter_map(|[_, row]| row);
             let batches = std::iter::repeat_with(move || up_to_a_batch(&mut written));
             batches.take_while(|batch| !batch.is_empty()).map(|batch| (&**name, batch))
         })
     }
 }
 
-fn in_stripe(trees: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow<'_>> {
+fn in_stripe(trees: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow> {
     let blocks = unshared(trees.map(|tree| tree.into_iter().flat_map(Tree::shared_blocks).collect()));
     let pages =
         unshared(blocks.map(|blocks| blocks.into_iter().flat_map(|block| block.pages().iter()).collect()));
-    let [mut old, mut new] = pages.map(|pages| pages.into_iter().flat_map(|page| page.rows()).peekable());
+    let [mut old, mut new] =
+        pages.map(|pages| pages.into_iter().flat_map(|page| Row::all(page.peek())).peekable());
     let rows = std::iter::from_fn(move || {
-        let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.0.cmp(new.0));
+        let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.key().cmp(new.key()));
         let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
-        Some((old.or(new)?.0, [old, new].map(|row| row.map(|(_, value)| value))))
+        (old.is_some() || new.is_some()).then_some([old, new])
     });
-    rows.filter(|(_, [old, new])| old != new)
+    rows.filter(|[old, new]| old.as_ref().map(Row::value) != new.as_ref().map(Row::value))
 }
 
 /// Each list without the items that the other one has too.

@@ -6,7 +6,10 @@ use std::{fmt, io};
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 
+use crate::cache::Home;
+use crate::frame::digest_of;
 use crate::page::Page;
+use crate::row::Bytes;
 
 /// Bytes of a chunk that is no page: part of an application's own snapshot, or of the host's state.
 pub const PIECE_BYTES: usize = 64 << 10;
@@ -40,7 +43,7 @@ impl Chunk {
     /// A chunk of these bytes, from a peer or a disk.
     #[must_use]
     pub fn new(bytes: Vec<u8>) -> Chunk {
-        Chunk(Arc::new(Page::of_bytes(bytes)))
+        Chunk(Page::of_bytes(bytes))
     }
 
     /// Splits bytes into chunks of [`PIECE_BYTES`]; the last one may be shorter.
@@ -64,8 +67,13 @@ impl Chunk {
     #[must_use]
     pub fn split_others(chunks: &[Chunk]) -> Option<(Vec<u8>, &[Chunk])> {
         let (pieces, others) = chunks.split_at_checked(chunks.first()?.header_pieces()?)?;
-        let bytes = pieces.iter().map(Chunk::bytes).collect::<Vec<_>>().concat();
-        Some((bytes[COUNT_BYTES..].to_vec(), others))
+        Some((Chunk::joined(pieces).split_off(COUNT_BYTES), others))
+    }
+
+    pub(super) fn joined(chunks: &[Chunk]) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(chunks.iter().map(Chunk::size).sum());
+        chunks.iter().for_each(|chunk| bytes.extend_from_slice(&chunk.bytes()));
+        bytes
     }
 
     /// The number of chunks of the header that begins with this chunk.
@@ -88,10 +96,35 @@ impl Chunk {
         self.0.is_sound()
     }
 
-    /// The bytes of the chunk.
+    /// Whether `bytes` have its digest, so that they are a sound copy.
     #[must_use]
-    pub fn bytes(&self) -> &[u8] {
-        self.0.bytes()
+    pub fn matches(&self, bytes: &[u8]) -> bool {
+        digest_of(bytes) == self.digest()
+    }
+
+    /// The bytes of the chunk. A replica may have to read them from its disk.
+    #[must_use]
+    pub fn bytes(&self) -> Bytes {
+        Bytes::whole(self.0.peek())
+    }
+
+    /// The number of its bytes. It reads nothing.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Lets the cache evict it without a write, because `home` has its bytes.
+    #[doc(hidden)]
+    pub fn move_to(&self, home: Home) {
+        self.0.move_to(home);
+    }
+
+    /// Equal for two chunks of which one [is](Chunk::is) the other, while either exists.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address(&self) -> usize {
+        Arc::as_ptr(&self.0).addr()
     }
 
     /// The digest of the bytes. The first call computes it.
@@ -104,7 +137,7 @@ impl Chunk {
     /// `bit` counts modulo the length.
     #[must_use]
     pub fn flipped(&self, bit: usize) -> Chunk {
-        Chunk(Arc::new(self.0.flipped(bit)))
+        Chunk(self.0.flipped(bit))
     }
 
     /// Whether both share their memory, so that the second one needs none of its own.
@@ -117,7 +150,7 @@ impl Chunk {
 /// Encodes the bytes directly, without a copy.
 impl BorshSerialize for Chunk {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
-        self.bytes().serialize(writer)
+        self.bytes()[..].serialize(writer)
     }
 }
 
@@ -127,15 +160,9 @@ impl BorshDeserialize for Chunk {
     }
 }
 
-impl AsRef<[u8]> for Chunk {
-    fn as_ref(&self) -> &[u8] {
-        self.bytes()
-    }
-}
-
 impl PartialEq for Chunk {
     fn eq(&self, other: &Chunk) -> bool {
-        self.is(other) || self.bytes() == other.bytes()
+        self.is(other) || *self.bytes() == *other.bytes()
     }
 }
 
@@ -143,6 +170,6 @@ impl Eq for Chunk {}
 
 impl fmt::Debug for Chunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Chunk({} bytes, {})", self.bytes().len(), self.digest())
+        write!(f, "Chunk({} bytes, {})", self.size(), self.digest())
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::outline::CheckedPage;
 use crate::stripes::DIFFERS;
 use crate::{Chunk, head, is_index, stream_entry};
 
@@ -15,7 +16,7 @@ pub type Contents = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
     let ((mut reader, pages), mut contents) = (PageReader::begin(chunks)?, Contents::new());
     for page in pages {
-        let (name, entries) = reader.read(page)?;
+        let (name, page) = reader.read(page)?;
         if is_index(name) {
             continue;
         }
@@ -24,7 +25,7 @@ pub fn contents(chunks: &[Chunk]) -> Option<Contents> {
             let shown = stream_entry(key, value).map(|(key, value)| (key.into_bytes(), value));
             shown.unwrap_or_else(|| (key.to_vec(), value.to_vec()))
         };
-        contents.extend(entries.map(plain).map(|(key, value)| ((name.to_owned(), key), value)));
+        contents.extend(page.entries().map(plain).map(|(key, value)| ((name.to_owned(), key), value)));
     }
     reader.is_complete().then_some(contents)
 }
@@ -65,13 +66,13 @@ impl PageReader {
         self.containers.iter().map(|(name, _)| name.as_str())
     }
 
-    /// The container of the next page, and its encoded keys and values. `None` if `chunk` is no such page.
-    pub fn read<'a>(&mut self, chunk: &'a Chunk) -> Option<(&str, impl Iterator<Item = Pair<'a>> + use<'a>)> {
-        let page = Some(chunk.page()).filter(|page| page.is_well_formed())?;
+    /// The next page, with its container. `None` if `chunk` is no such page.
+    pub fn read(&mut self, chunk: &Chunk) -> Option<(&str, CheckedPage)> {
+        let page = CheckedPage::new(chunk)?;
         self.at += self.containers[self.at..].iter().position(|(_, left)| *left > 0)?;
         let (name, left) = &mut self.containers[self.at];
         *left -= 1;
-        Some((name.as_str(), (0..page.count()).map(move |index| page.entry(index))))
+        Some((name.as_str(), page))
     }
 
     /// Whether it has read all pages.

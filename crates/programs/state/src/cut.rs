@@ -37,7 +37,7 @@ pub struct Damaged {
     pub table: String,
 }
 
-/// A snapshot by reference. It keeps the pages in memory until all of its clones are dropped. The next
+/// A snapshot by reference. It keeps its pages until all of its clones are dropped. The next
 /// snapshot of the same host waits for that.
 #[derive(Clone)]
 pub struct Cut {
@@ -171,7 +171,7 @@ impl Taken {
                         Parts::Own(own) => own.bytes(),
                         Parts::Tables { stored, .. } => {
                             let pages: u64 = stored.tables.values().flatten().map(Tree::page_bytes).sum();
-                            pages + head(stored).iter().map(|chunk| chunk.bytes().len() as u64).sum::<u64>()
+                            pages + head(stored).iter().map(|chunk| chunk.size() as u64).sum::<u64>()
                         }
                     }
             }
@@ -194,7 +194,7 @@ impl Taken {
 pub fn state_bytes<'a>(chunks: impl IntoIterator<Item = &'a Chunk>) -> u64 {
     let mut chunks = chunks.into_iter().peekable();
     let of_host = chunks.peek().and_then(|first| first.header_pieces()).unwrap_or_default();
-    chunks.skip(of_host).map(|chunk| chunk.bytes().len() as u64).sum()
+    chunks.skip(of_host).map(|chunk| chunk.size() as u64).sum()
 }
 
 /// A snapshot that is being converted to sections.
@@ -238,7 +238,7 @@ impl Cut {
     /// The section of a block; adds the hashed bytes to `bytes`. `None` if a memory error was found.
     fn section(&self, block: &Block, bytes: &mut usize) -> Option<Section> {
         let mut is_sound = |page: &Page| {
-            *bytes += page.bytes().len();
+            *bytes += page.len();
             page.is_sound()
         };
         if let Some(section) = block.section.get() {
@@ -250,7 +250,7 @@ impl Cut {
             return None;
         }
         let new = block.pages().iter().filter(|page| page.known_digest().is_none());
-        *bytes += new.map(|page| page.bytes().len()).sum::<usize>();
+        *bytes += new.map(|page| page.len()).sum::<usize>();
         let section = Section::new(block.pages().iter().map(Chunk::of_page).collect());
         Some(block.section.get_or_init(|| section).clone())
     }

@@ -8,9 +8,11 @@ use smr_wire::Timestamp;
 
 use crate::differing::readable;
 use crate::held::Held;
+use crate::load::Load;
+use crate::row::Bytes;
 use crate::stripes::{Stripe, Stripes};
 use crate::transaction::Transaction;
-use crate::tree::{Load, Tree};
+use crate::tree::Tree;
 use crate::value::{Value, decode, write_back};
 
 /// A locked entry. It dereferences to the value, which is `None` if the key has none; assign to it to write.
@@ -27,7 +29,8 @@ pub struct Entry<'a, V: Value> {
 }
 
 enum Lock<'a> {
-    Stripe(&'a Stripe, MutexGuard<'a, Tree>),
+    /// With the encoded value, from the first access on.
+    Stripe(&'a Stripe, MutexGuard<'a, Tree>, OnceLock<Option<Bytes>>),
     /// The transaction that has locked the key, and the encoded value at that time.
     Key(Arc<Transaction>, Option<Vec<u8>>),
 }
@@ -41,7 +44,8 @@ impl<'a, V: Value> Entry<'a, V> {
         tree: MutexGuard<'a, Tree>,
         key: Vec<u8>,
     ) -> Entry<'a, V> {
-        Entry { table, lock: Some(Lock::Stripe(stripe, tree)), key, value: OnceLock::new(), wrote: false }
+        let lock = Some(Lock::Stripe(stripe, tree, OnceLock::new()));
+        Entry { table, lock, key, value: OnceLock::new(), wrote: false }
     }
 
     pub(super) fn of_transaction(
@@ -84,7 +88,7 @@ impl<'a, V: Value> Entry<'a, V> {
     #[must_use]
     pub fn load(&self) -> Load {
         match self.lock.as_ref().expect(HELD) {
-            Lock::Stripe(_, tree) => tree.load(),
+            Lock::Stripe(_, tree, _) => tree.load(),
             Lock::Key(_, stored) => Load::of(&self.key, stored.as_deref()),
         }
     }
@@ -150,7 +154,7 @@ impl<'a, V: Value> Entry<'a, V> {
     /// Wakes all commands that wait at this entry. Like a lock, this call takes a turn in the scheduler.
     pub async fn notify_all(&mut self) {
         match self.lock.as_ref().expect(HELD) {
-            Lock::Stripe(stripe, _) => stripe.changed.notify_all().await,
+            Lock::Stripe(stripe, ..) => stripe.changed.notify_all().await,
             Lock::Key(transaction, _) => transaction.notify(self.table, &self.key),
         }
     }
@@ -161,7 +165,7 @@ impl<'a, V: Value> Entry<'a, V> {
         let lock = self.lock.take().expect(HELD);
         drop(self);
         match lock {
-            Lock::Stripe(stripe, tree) => {
+            Lock::Stripe(stripe, tree, _) => {
                 let (tree, is_over) = match until {
                     Some(until) => stripe.changed.wait_until(tree, until.0).await,
                     None => (stripe.changed.wait(tree).await, false),
@@ -177,7 +181,7 @@ impl<'a, V: Value> Entry<'a, V> {
 
     fn encoded(&self) -> Option<&[u8]> {
         match self.lock.as_ref().expect(HELD) {
-            Lock::Stripe(_, tree) => tree.get(&self.key),
+            Lock::Stripe(_, tree, stored) => stored.get_or_init(|| tree.get(&self.key)).as_deref(),
             Lock::Key(_, stored) => stored.as_deref(),
         }
     }
@@ -187,7 +191,9 @@ impl<'a, V: Value> Entry<'a, V> {
     fn flush(&mut self) {
         let changed = std::mem::take(&mut self.wrote).then(|| self.value.get().and_then(Option::as_ref));
         match (&mut self.lock, changed) {
-            (Some(Lock::Stripe(_, tree)), Some(value)) => {
+            (Some(Lock::Stripe(_, tree, stored)), Some(value)) => {
+                // Otherwise the write would copy the page.
+                stored.take();
                 write_back(&self.table.name, tree, &self.key, value);
             }
             (Some(Lock::Key(transaction, _)), changed) => {

@@ -29,7 +29,7 @@ impl<'a> Held<'a> {
     /// The value of a locked key.
     pub(super) fn get<V: Value>(&self, table: &Arc<Stripes>, key: &[u8]) -> Option<V> {
         match self {
-            Held::Stripes(trees) => trees[index(trees, table, key)].1.get(key).map(decode),
+            Held::Stripes(trees) => trees[index(trees, table, key)].1.get(key).as_deref().map(decode),
             Held::Keys(transaction) => transaction.read(table, key).as_deref().map(decode),
         }
     }

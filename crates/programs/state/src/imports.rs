@@ -83,7 +83,10 @@ impl Imports<'_> {
 
     fn all_open(&self) -> Vec<Progress> {
         let all = self.tree(PREFIX);
-        all.from(Bound::Unbounded).take_while(|(key, _)| key.starts_with(&[OPEN])).filter_map(value).collect()
+        all.from(Bound::Unbounded)
+            .take_while(|row| row.key().starts_with(&[OPEN]))
+            .filter_map(|row| decoded(row.value()))
+            .collect()
     }
 
     pub fn open(&self, id: &Id) -> Result<Progress, Refusal> {
@@ -146,7 +149,11 @@ impl Imports<'_> {
     pub fn problems(&self, id: &Id, after_line: u64) -> Result<Vec<Problem>, Refusal> {
         self.open(id)?;
         let all = self.tree(&part_of(&id.target, PROBLEMS));
-        Ok(all.from(Bound::Excluded(&after_line.to_be_bytes())).take(PAGE_MAX).filter_map(value).collect())
+        Ok(all
+            .from(Bound::Excluded(&after_line.to_be_bytes()))
+            .take(PAGE_MAX)
+            .filter_map(|row| decoded(row.value()))
+            .collect())
     }
 
     pub fn close(&self, id: &Id) -> Result<Progress, Refusal> {
@@ -198,7 +205,7 @@ impl Imports<'_> {
     }
 
     fn get(&self, key: &[u8]) -> Option<Progress> {
-        value((key, self.tree(PREFIX).get(key)?))
+        decoded(&self.tree(PREFIX).get(key)?)
     }
 
     fn set(&self, key: &[u8], progress: Option<&Progress>) {
@@ -243,7 +250,7 @@ impl Progress {
     }
 }
 
-fn value<T: BorshDeserialize>((_, value): (&[u8], &[u8])) -> Option<T> {
+fn decoded<T: BorshDeserialize>(value: &[u8]) -> Option<T> {
     borsh::from_slice(value).ok()
 }
 

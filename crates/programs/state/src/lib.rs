@@ -19,10 +19,13 @@
 //! - A snapshot takes one reference for each stripe. The first write to a page after a snapshot copies the
 //!   page.
 //! - A checkpoint writes only changed pages again.
+//! - A replica keeps the pages that commands use in memory, and reads the others from its disk.
 //! - Pages are split and merged under the lock of the stripe, and a checkpoint names them. So all replicas
 //!   have the same pages, also after they have restored a checkpoint.
 
 mod batch;
+#[doc(hidden)]
+pub mod cache;
 pub mod call;
 mod cell;
 mod changed_rows;
@@ -32,6 +35,7 @@ mod cut;
 mod differing;
 mod entry;
 mod events;
+mod frame;
 mod head;
 mod held;
 #[doc(hidden)]
@@ -43,6 +47,7 @@ mod index_definition;
 mod journal;
 mod key;
 mod key_range;
+mod load;
 mod many;
 mod migration;
 mod migration_report;
@@ -57,6 +62,7 @@ mod place;
 mod prepared;
 mod read_ranges;
 mod record;
+mod row;
 mod run;
 mod scan;
 mod section;
@@ -99,12 +105,14 @@ pub use index_definition::{
     FieldDefault, INDEX_KEY_BYTES_MAX, IndexDefinition, IndexError, JsonField, JsonRange, TextOrder, is_index,
 };
 pub use key::{Key, KeyBytes, Prefix};
+pub use load::Load;
 pub use many::Many;
 pub use migration::{Batch, Converted, Converter, Migration, Unconverted};
 pub use migration_report::{MigrationKind, MigrationReport};
 pub use paging::{Page, Paging, PagingError};
 pub use place::Place;
 pub use read_ranges::ReadRange;
+pub use row::Bytes;
 pub use section::{SECTION_CHUNKS_MAX, Section};
 pub use sequence::Sequence;
 pub use shown::entry_name;
@@ -113,7 +121,6 @@ pub use stripes::{KEY_BYTES_MAX, STRIPES_MAX, VALUE_BYTES_MAX};
 pub use table::Table;
 pub use timer::{Timer, TimerState};
 pub use timer_pages::TIMER_COMMAND_BYTES_MAX;
-pub use tree::Load;
 pub use value::Value;
 pub use versions::MIGRATION_NAME_BYTES_MAX;
 pub use view::{RangeView, View, Whole};

@@ -11,6 +11,7 @@ use smr_crypto::Digest;
 
 use crate::chunk::Chunk;
 use crate::migration::{Change, Migration};
+use crate::row::Row;
 use crate::stored::Stored;
 use crate::tree::Tree;
 
@@ -126,9 +127,10 @@ fn changes(before: &[Tree], after: &[Tree]) -> (u64, u64) {
             continue;
         }
         let [mut old, mut new] = [old, new].map(|tree| tree.from(Bound::Unbounded).peekable());
-        while let Some((key, _)) = old.peek() {
-            let order = new.peek().map_or(Ordering::Less, |(other, _)| key.cmp(other));
-            changed += u64::from(old.next_if(|_| order.is_le()) != new.next_if(|_| order.is_ge()));
+        while let Some(row) = old.peek() {
+            let order = new.peek().map_or(Ordering::Less, |other| row.key().cmp(other.key()));
+            let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
+            changed += u64::from(old.as_ref().map(Row::pair) != new.as_ref().map(Row::pair));
             removed += u64::from(order.is_lt());
         }
         changed += new.count() as u64;

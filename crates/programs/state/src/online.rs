@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::batch::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, up_to_a_batch};
+use crate::load::Load;
 use crate::page::Page;
+use crate::row::{Bytes, Row};
 use crate::stripes::DIFFERS;
-use crate::tree::{Block, Load, Tree};
+use crate::tree::{Block, Tree};
 
 /// The last pass of one migration.
 #[derive(Default)]
@@ -37,11 +39,10 @@ type ConvertedPage = (Vec<Arc<Page>>, Load);
 type Convert<'a> = &'a mut dyn FnMut(Vec<(Vec<u8>, Vec<u8>)>) -> Result<Vec<Option<Vec<u8>>>, String>;
 
 /// A row of a changed page.
-struct Row<'a> {
-    key: &'a [u8],
-    value: &'a [u8],
+struct ChangedRow {
+    row: Row,
     /// Its result, if it needs no conversion.
-    known: Option<Option<&'a [u8]>>,
+    known: Option<Option<Bytes>>,
 }
 
 impl OnlineConversion {
@@ -75,33 +76,33 @@ impl OnlineConversion {
     }
 
     fn convert_pages<'a>(
-        &'a self,
+        &self,
         pages: impl Iterator<Item = (usize, &'a Arc<Page>)>,
         convert: Convert<'_>,
     ) -> Result<Vec<(usize, ConvertedPage)>, String> {
         let (mut converted, mut group, mut load) = (Vec::new(), Vec::new(), (0, 0));
         for (stripe, page) in pages {
-            let rows: Vec<Row<'_>> =
-                (0..page.count()).map(|index| self.row(stripe, page.entry(index))).collect();
+            let rows = Vec::from_iter(Row::all(page.peek()).map(|row| self.changed(stripe, row)));
             let count = rows.iter().filter(|row| row.known.is_none()).count();
             if load.0 + count > BATCH_ENTRIES_MAX || load.1 >= BATCH_BYTES_MAX {
                 converted.extend(convert_group(&std::mem::take(&mut group), convert)?);
                 load = (0, 0);
             }
-            load = (load.0 + count, load.1 + page.bytes().len());
+            load = (load.0 + count, load.1 + page.len());
             group.push((address(page), rows));
         }
         converted.extend(convert_group(&group, convert)?);
         Ok(converted)
     }
 
-    fn row<'a>(&'a self, stripe: usize, (key, value): (&'a [u8], &'a [u8])) -> Row<'a> {
+    fn changed(&self, stripe: usize, row: Row) -> ChangedRow {
+        let (key, value) = row.pair();
         let known = match self.source.get(stripe).and_then(|tree| tree.get(key)) {
-            _ if value == DIFFERS => Some(Some(value)),
-            Some(before) if before == value => Some(self.target[stripe].get(key)),
+            _ if value == DIFFERS => Some(Some(row.value.clone())),
+            Some(before) if *before == *value => Some(self.target[stripe].get(key)),
             _ => None,
         };
-        Row { key, value, known }
+        ChangedRow { row, known }
     }
 }
 
@@ -116,17 +117,19 @@ impl ConvertedBlock {
 
 /// The last row comes first, unlike in a conversion at rest. So a rehearsal finds a dependence on the order.
 fn convert_group(
-    group: &[(usize, Vec<Row<'_>>)],
+    group: &[(usize, Vec<ChangedRow>)],
     convert: Convert<'_>,
 ) -> Result<Vec<(usize, ConvertedPage)>, String> {
     let unknown = group.iter().flat_map(|(_, rows)| rows).filter(|row| row.known.is_none());
-    let (mut unknown, mut values) = (unknown.map(|row| (row.key, row.value)).rev().peekable(), Vec::new());
+    let (mut unknown, mut values) = (unknown.map(|it| it.row.clone()).rev().peekable(), Vec::new());
     while unknown.peek().is_some() {
         values.extend(convert(up_to_a_batch(&mut unknown))?);
     }
     let mut values = values.iter().map(Option::as_deref).rev();
-    let page = |(source, rows): &(usize, Vec<Row<'_>>)| {
-        let results = rows.iter().map(|row| (row.key, row.known.or_else(|| values.next())));
+    let page = |(source, rows): &(usize, Vec<ChangedRow>)| {
+        let results = rows
+            .iter()
+            .map(|it| (it.row.key(), it.known.as_ref().map(Option::as_deref).or_else(|| values.next())));
         let kept = results.filter_map(|(key, value)| Some((key, value.expect("each row has a result")?)));
         let kept: Vec<_> = kept.collect();
         (*source, (Page::all_of(&kept), kept.iter().map(|(key, value)| Load::of(key, Some(value))).sum()))
@@ -143,6 +146,8 @@ mod tests {
     use std::ops::Bound;
 
     use super::*;
+    use crate::frame::Frame;
+    use crate::page::Stamp;
 
     /// Longer values, shorter ones and removals.
     fn converted(value: &[u8]) -> Option<Vec<u8>> {
@@ -158,15 +163,20 @@ mod tests {
             Ok(entries.iter().map(|(_, value)| converted(value)).collect())
         };
         let target = conversion.pass(std::slice::from_ref(source), &mut convert).unwrap().remove(0);
-        let expected =
-            source.from(Bound::Unbounded).filter_map(|(key, value)| Some((key, converted(value)?)));
-        assert!(target.from(Bound::Unbounded).map(|(key, value)| (key, value.to_vec())).eq(expected));
+        let expected = source
+            .from(Bound::Unbounded)
+            .filter_map(|row| Some((row.key().to_vec(), converted(row.value())?)));
+        assert!(
+            target.from(Bound::Unbounded).map(|row| (row.key().to_vec(), row.value().to_vec())).eq(expected)
+        );
         let pages: Vec<_> =
             target.shared_blocks().iter().flat_map(|block| block.pages().iter()).cloned().collect();
-        let check = |page: &Page| page.is_well_formed().then_some(()).ok_or("no page");
-        let restored = Tree::default().replaced(&pages, &target.blocks(), check).unwrap();
+        let check = |page: &Frame| page.is_well_formed().then_some(()).ok_or("no page");
+        let restored =
+            Tree::default().replaced(&pages, &target.blocks(), Stamp::of(|_, _| true, 0, 1), check).unwrap();
         assert_eq!((restored.load(), restored.page_bytes()), (target.load(), target.page_bytes()));
-        let bytes = |block: &Arc<Block>| block.pages().iter().map(|page| page.bytes().to_vec()).collect();
+        let bytes =
+            |block: &Arc<Block>| block.pages().iter().map(|page| page.peek().bytes().to_vec()).collect();
         (target.shared_blocks().iter().map(bytes).collect(), rows)
     }
 

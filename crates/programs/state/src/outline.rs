@@ -1,7 +1,10 @@
 //! The layout of a checkpoint, for tools that read only some of its pages.
 
+use std::sync::Arc;
+
 pub use super::events::item::StreamItem;
 pub use super::timer_pages::{held_timer, scheduled_timer};
+use crate::frame::Frame;
 use crate::stripes::stripe_of;
 use crate::{Chunk, head};
 
@@ -32,27 +35,32 @@ impl Outline {
     }
 }
 
-/// A chunk that is a well-formed page.
+/// The bytes of a chunk that is a well-formed page.
 #[derive(Clone, Debug)]
-pub struct CheckedPage(Chunk);
+pub struct CheckedPage(Arc<Frame>);
 
 impl CheckedPage {
     /// `None` if the chunk is no page.
     #[must_use]
-    pub fn new(chunk: Chunk) -> Option<CheckedPage> {
-        chunk.page().is_well_formed().then_some(CheckedPage(chunk))
+    pub fn new(chunk: &Chunk) -> Option<CheckedPage> {
+        Some(chunk.page().peek()).filter(|frame| frame.is_well_formed()).map(CheckedPage)
     }
 
     /// The number of entries, at least one.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.0.page().count()
+        self.0.count()
     }
 
     /// An encoded key and its value.
     #[must_use]
     pub fn entry(&self, index: usize) -> (&[u8], &[u8]) {
-        self.0.page().entry(index)
+        self.0.entry(index)
+    }
+
+    /// All entries, in order.
+    pub fn entries(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.0.rows()
     }
 }
 

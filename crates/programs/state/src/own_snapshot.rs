@@ -12,7 +12,7 @@ impl OwnSnapshot {
     /// Joins the chunks of the application in a checkpoint.
     #[must_use]
     pub fn of_chunks(chunks: &[Chunk]) -> OwnSnapshot {
-        OwnSnapshot(chunks.iter().map(Chunk::bytes).collect::<Vec<_>>().concat())
+        OwnSnapshot(Chunk::joined(chunks))
     }
 
     pub(crate) fn sections(&self) -> Vec<Section> {

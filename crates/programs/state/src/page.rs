@@ -1,48 +1,48 @@
-//! A page: adjacent entries in the encoding of a checkpoint. So an entry is stored once, and a checkpoint
-//! encodes nothing. A command decodes only the values that it reads.
+//! A page: the unit of a tree, of a checkpoint and of the [cache](crate::cache).
 //!
 //! ```text
-//!   entry*  start*  count      starts of the entries, and their number: 16 bits each, little endian
-//!   entry = len(key) key value      the length in groups of seven bits, the value up to the next entry
+//!   Page: first key, digest --> Frame: its bytes in memory     always one of the two, or both
+//!                           \-> Home: its bytes in a file
 //! ```
 //!
-//! Entries are sorted by key. A page with several entries has at most [`PAGE_BYTES_MAX`] bytes, so that 16
-//! bits suffice for the starts. A single entry may have any length.
+//! A page keeps its address when it is evicted. So trees and snapshots that share it still do.
 
-use std::ops::Range;
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_crypto::Digest;
 
+use crate::cache::{self, Backing, Cache, Home, Resident, Turn};
+use crate::frame::{Edit, Frame};
+use crate::load::Load;
 use crate::writes::hashed;
 
-/// Bytes of a page with several entries. More makes the first write after a cut, which copies the page, and
-/// every later one, which moves half of it, take longer, and a checkpoint of few changes larger; fewer makes
-/// more chunks.
-pub(super) const PAGE_BYTES_MAX: usize = 4 << 10;
-
-/// A shorter page is merged with a neighbour if possible.
-const PAGE_BYTES_MIN: usize = PAGE_BYTES_MAX / 4;
-
-/// Maximum bytes of a merged page. The limit leaves room, so that the page is not split again at once.
-const MERGED_BYTES_MAX: usize = PAGE_BYTES_MAX / 2;
-
-/// Spare capacity of a changed page, so that not every further entry reallocates it.
-const SLACK_BYTES: usize = 128;
-
-const _: () = assert!(PAGE_BYTES_MAX <= u16::MAX as usize, "the starts of entries have 16 bits");
-
-/// The encoding of an entry.
-type Entry<'a> = &'a [u8];
-
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Page {
-    bytes: Vec<u8>,
-    /// Empty after a write, until the digest is requested.
-    digest: OnceLock<Digest>,
+    /// Empty for a chunk that is no page.
+    first_key: Box<[u8]>,
     /// The [`Stamp`] of a check that the bytes are known to pass, or 0.
     stamp: AtomicU64,
+    body: Mutex<Body>,
+}
+
+// With the counts of its `Arc`, it fills a size class of the allocator. A large state has millions.
+const _: () = assert!(size_of::<Page>() <= 112);
+
+#[derive(Debug, Default)]
+struct Body {
+    frame: Option<Arc<Frame>>,
+    /// Only a page with a digest has one.
+    home: Option<Home>,
+    /// `None` after a write, until the digest is requested.
+    digest: Option<Digest>,
+    /// The length and the [`Load`] of the frame, while there is none.
+    len: u32,
+    entries: u16,
+    entry_bytes: u32,
+    /// Whether it was read since the cache has last looked at it.
+    is_used: bool,
 }
 
 /// One way to check a page, within this process. A restore skips the check of a page with its stamp.
@@ -61,9 +61,28 @@ impl Stamp {
 pub(super) type Fits = fn(&[u8], &[u8]) -> bool;
 
 impl Page {
+    /// A page of a well-formed frame.
+    pub(super) fn new(frame: Frame) -> Arc<Page> {
+        Page::admitted(frame.first_key().into(), frame, None)
+    }
+
     /// A page of any bytes, for a chunk.
-    pub(super) fn of_bytes(bytes: Vec<u8>) -> Page {
-        Page { bytes, ..Page::default() }
+    pub(super) fn of_bytes(bytes: Vec<u8>) -> Arc<Page> {
+        let frame = Frame::of_bytes(bytes);
+        if frame.is_well_formed() { Page::new(frame) } else { Page::admitted(Box::default(), frame, None) }
+    }
+
+    /// As many pages as these ascending keys and their values need.
+    pub(super) fn all_of(rows: &[(&[u8], &[u8])]) -> Vec<Arc<Page>> {
+        Frame::all_of(rows).into_iter().map(Page::new).collect()
+    }
+
+    fn admitted(first_key: Box<[u8]>, mut frame: Frame, digest: Option<Digest>) -> Arc<Page> {
+        let cache = cache::current().inspect(|cache| frame.charge = cache.charge(frame.size()));
+        let body = Body { frame: Some(Arc::new(frame)), digest, is_used: true, ..Body::default() };
+        let page = Arc::new(Page { first_key, stamp: AtomicU64::new(0), body: Mutex::new(body) });
+        cache.inspect(|cache| cache.admit(&page));
+        page
     }
 
     pub(super) fn stamp(&self, Stamp(stamp): Stamp) {
@@ -74,366 +93,168 @@ impl Page {
         self.stamp.load(Ordering::Relaxed) == stamp
     }
 
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.bytes
+    pub(super) fn first_key(&self) -> &[u8] {
+        &self.first_key
+    }
+
+    pub(super) fn len(&self) -> usize {
+        let body = self.body();
+        body.frame.as_ref().map_or(body.len as usize, |frame| frame.bytes().len())
+    }
+
+    /// That of a well-formed page.
+    pub(super) fn load(&self) -> Load {
+        let body = self.body();
+        let stored = Load { entries: body.entries.into(), bytes: body.entry_bytes.into() };
+        body.frame.as_deref().map_or(stored, Frame::load)
     }
 
     pub(super) fn digest(&self) -> Digest {
-        *self.digest.get_or_init(|| self.compute_digest())
+        self.body().digest()
     }
 
     /// The digest, if it has been computed.
     pub(super) fn known_digest(&self) -> Option<Digest> {
-        self.digest.get().copied()
+        self.body().digest
     }
 
-    /// False if the bytes no longer match the computed digest, which means a memory error.
+    /// False if the bytes in memory no longer match the computed digest, which means a memory error. Those in
+    /// a file are checked when they are read.
     pub(super) fn is_sound(&self) -> bool {
-        self.digest.get().is_none_or(|digest| *digest == self.compute_digest())
+        let both = Some(self.body()).and_then(|body| body.frame.clone().zip(body.digest));
+        both.is_none_or(|(frame, digest)| frame.digest() == digest)
     }
 
-    fn compute_digest(&self) -> Digest {
-        Digest::of_bulk(b"SMRCLOUD-STATE-CHUNK-V1.", &self.bytes)
+    /// The bytes, for a command. An evicted page returns to the cache, and this thread waits for it.
+    #[inline]
+    pub(super) fn frame(self: &Arc<Page>) -> Arc<Frame> {
+        let mut body = self.body();
+        body.is_used = true;
+        let resident = body.frame.clone();
+        drop(body);
+        resident.unwrap_or_else(|| self.miss())
     }
 
-    /// Splits these entries into as many pages as necessary. With `ascending`, the last entry was appended at
-    /// the end. Further appends are likely then, so the pages before it stay full.
-    fn cut_up(entries: &[Entry<'_>], ascending: bool, pages: &mut Vec<Arc<Page>>) {
-        let bytes: usize = entries.iter().map(|entry| entry.len() + 2).sum::<usize>() + 2;
-        if bytes <= PAGE_BYTES_MAX || entries.len() == 1 {
-            return pages.push(Arc::new(Page::of_entries(entries, bytes)));
+    #[cold]
+    fn miss(self: &Arc<Page>) -> Arc<Frame> {
+        let Some(cache) = cache::current() else { return self.peek() };
+        let _waiting = cache.waiting();
+        // Other threads that need this page wait for the same read.
+        let mut body = self.body();
+        if let Some(frame) = &body.frame {
+            return Arc::clone(frame);
         }
-        let mut before = 0;
-        let half = if ascending {
-            entries.len() - 1
-        } else {
-            let half = entries.iter().position(|entry| {
-                before += entry.len() + 2;
-                before >= bytes / 2
-            });
-            half.unwrap_or(0).clamp(1, entries.len() - 1)
-        };
-        let (left, right) = entries.split_at(half);
-        Page::cut_up(left, false, pages);
-        Page::cut_up(right, false, pages);
+        let mut frame = body.reader()();
+        frame.charge = cache.charge(frame.size());
+        let frame = Arc::new(frame);
+        // A page that only one scan reads is the first to go.
+        (body.frame, body.is_used) = (Some(Arc::clone(&frame)), false);
+        drop(body);
+        cache.note_miss();
+        cache.admit(self);
+        frame
     }
 
-    /// As many pages as these ascending keys and their values need.
-    pub(super) fn all_of(rows: &[(&[u8], &[u8])]) -> Vec<Arc<Page>> {
-        let (entries, mut pages) =
-            (Vec::from_iter(rows.iter().map(|(key, value)| encode(key, value))), Vec::new());
-        if !entries.is_empty() {
-            Page::cut_up(&Vec::from_iter(entries.iter().map(Vec::as_slice)), false, &mut pages);
+    /// The bytes, for work that reads each page once. It leaves the cache as it is.
+    pub(super) fn peek(&self) -> Arc<Frame> {
+        let body = self.body();
+        if let Some(frame) = &body.frame {
+            return Arc::clone(frame);
         }
-        pages
+        let read = body.reader();
+        drop(body);
+        Arc::new(read())
     }
 
-    fn of_entries(entries: &[Entry<'_>], len: usize) -> Page {
-        let mut bytes = Vec::with_capacity(len);
-        entries.iter().for_each(|entry| bytes.extend_from_slice(entry));
-        let mut start = 0;
-        for entry in entries {
-            bytes.extend(short(start));
-            start += entry.len();
-        }
-        bytes.extend(short(entries.len()));
-        Page::of_bytes(bytes)
-    }
-
-    pub(super) fn new(key: &[u8], value: &[u8]) -> Page {
-        let entry = encode(key, value);
-        Page::of_entries(&[&entry], entry.len() + 4)
-    }
-
-    pub(super) fn count(&self) -> usize {
-        self.short_at(self.bytes.len() - 2)
-    }
-
-    pub(super) fn entry(&self, index: usize) -> (&[u8], &[u8]) {
-        let (len, rest) = decode_len(&self.bytes[self.range(index)]).expect(CHECKED);
-        rest.split_at(len)
-    }
-
-    pub(super) fn rows(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        (0..self.count()).map(|index| self.entry(index))
-    }
-
-    /// The key of the first entry. It is at the beginning of the page, so its start need not be read.
-    pub(super) fn first_key(&self) -> &[u8] {
-        key_of(&self.bytes)
-    }
-
-    pub(super) fn last_key(&self) -> &[u8] {
-        self.entry(self.count() - 1).0
-    }
-
-    /// The index of the entry with this key, or the index where it belongs.
-    pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let count = self.count();
-        let starts = self.bytes.len() - 2 - 2 * count;
-        let (mut low, mut high) = (0, count);
-        while low < high {
-            let middle = usize::midpoint(low, high);
-            match key_of(&self.bytes[self.short_at(starts + 2 * middle)..starts]).cmp(key) {
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Equal => return Ok(middle),
-                std::cmp::Ordering::Greater => high = middle,
+    /// Edits a page whose bytes are `frame`, and returns its new length. A shared page is copied first.
+    pub(super) fn edit(page: &mut Arc<Page>, frame: Arc<Frame>, edit: Edit<'_>) -> usize {
+        if Arc::strong_count(page) == 1 && !edit.changes_first_key() {
+            let mut body = page.body();
+            if let Body { frame: Some(resident), home, digest, .. } = &mut *body
+                && Arc::ptr_eq(resident, &frame)
+                && Arc::strong_count(resident) == 2
+            {
+                drop(frame);
+                (*home, *digest) = (None, None);
+                page.stamp.store(0, Ordering::Relaxed);
+                let own = Arc::get_mut(resident).expect("a further reference needs the lock");
+                own.apply(edit);
+                let (len, grown) = (own.bytes().len(), own.charge.set(own.size()));
+                drop(body);
+                grown.as_deref().map(Cache::trim);
+                return len;
             }
         }
-        Err(low)
+        let copy = frame.edited(edit);
+        let len = copy.bytes().len();
+        *page = Page::new(copy);
+        len
     }
 
-    fn short_at(&self, at: usize) -> usize {
-        usize::from(u16::from_le_bytes([self.bytes[at], self.bytes[at + 1]]))
+    /// From now on, the page is read from `home`, which has its bytes.
+    pub(super) fn move_to(&self, home: Home) {
+        let mut body = self.body();
+        body.digest();
+        // Closing a removed file frees its blocks, which takes time.
+        let _before = body.home.replace(home);
+        drop(body);
     }
 
-    /// The offset of the starts, where the entries end.
-    fn starts(&self) -> usize {
-        self.bytes.len() - 2 - 2 * self.count()
-    }
-
-    /// The bytes of the entry at `index`.
-    fn range(&self, index: usize) -> Range<usize> {
-        let starts = self.starts();
-        let start = self.short_at(starts + 2 * index);
-        let last = index + 1 == self.count();
-        start..if last { starts } else { self.short_at(starts + 2 * index + 2) }
-    }
-
-    /// The bytes of the value at `index`.
-    fn value_range(&self, index: usize) -> Range<usize> {
-        let entry = self.range(index);
-        let (_, value) = self.entry(index);
-        entry.end - value.len()..entry.end
-    }
-
-    /// Replaces the entry at `found`, or inserts one before it. A shared page is copied first. If the page
-    /// would become too long, it stays unchanged and the result contains the new pages.
-    pub(super) fn put(page: &mut Arc<Page>, found: Result<usize, usize>, key: &[u8], value: &[u8]) -> Put {
-        let (index, old) = match found {
-            // The key does not move.
-            Ok(index) => (index, page.value_range(index)),
-            Err(index) => {
-                let at = if index == page.count() { page.starts() } else { page.range(index).start };
-                (index, at..at)
-            }
-        };
-        let new = if found.is_ok() { value.len() } else { encoded_len(key) + key.len() + value.len() + 2 };
-        let alone = page.count() == 1 && found.is_ok();
-        if !alone && page.bytes.len() - old.len() + new > PAGE_BYTES_MAX {
-            let entry = encode(key, value);
-            let mut entries: Vec<Entry<'_>> = page.entries().collect();
-            let ascending = found == Err(entries.len());
-            entries.splice(index..index + usize::from(found.is_ok()), [entry.as_slice()]);
-            let mut pages = Vec::new();
-            Page::cut_up(&entries, ascending, &mut pages);
-            return Put::CutUp(pages);
-        }
-        let own = Page::writable(page, new.saturating_sub(old.len()));
-        if found.is_ok() {
-            own.resize_entry(index, old, value);
-        } else {
-            let starts = own.starts();
-            own.replace(starts + 2 * index..starts + 2 * index, &short(old.start));
-            own.set_count((own.bytes.len() - 2 - starts) / 2);
-            own.resize_entry(index, old, &encode(key, value));
-        }
-        Put::InPlace
-    }
-
-    /// Removes the entry at `index`, which must not be the only one.
-    pub(super) fn remove(page: &mut Arc<Page>, index: usize) {
-        let own = Page::writable(page, 0);
-        let (old, starts, count) = (own.range(index), own.starts(), own.count());
-        own.resize_entry(index, old.clone(), &[]);
-        let starts = starts - old.len();
-        own.replace(starts + 2 * index..starts + 2 * index + 2, &[]);
-        own.set_count(count - 1);
-    }
-
-    fn set_count(&mut self, count: usize) {
-        let at = self.bytes.len() - 2;
-        self.bytes[at..].copy_from_slice(&short(count));
-    }
-
-    /// Whether the page should be merged with a neighbour.
-    pub(super) fn is_short(&self) -> bool {
-        self.bytes.len() < PAGE_BYTES_MIN
-    }
-
-    /// A page with the entries of both, unless it would be too long.
-    pub(super) fn merged(left: &Page, right: &Page) -> Option<Page> {
-        let (one, other) = (left.bytes.len(), right.bytes.len());
-        if one + other > MERGED_BYTES_MAX {
-            return None;
-        }
-        let entries: Vec<Entry<'_>> = left.entries().chain(right.entries()).collect();
-        Some(Page::of_entries(&entries, one + other - 2))
-    }
-
-    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        (0..self.count()).map(|index| &self.bytes[self.range(index)])
-    }
-
-    /// The page for a write that adds `more` bytes. A shared page is copied first.
-    fn writable(page: &mut Arc<Page>, more: usize) -> &mut Page {
-        match Arc::get_mut(page) {
-            Some(own) => {
-                own.digest = OnceLock::new();
-                *own.stamp.get_mut() = 0;
-            }
-            None => {
-                let mut bytes = Vec::with_capacity(page.bytes.len() + with_slack(more));
-                bytes.extend_from_slice(&page.bytes);
-                *page = Arc::new(Page::of_bytes(bytes));
-            }
-        }
-        Arc::get_mut(page).expect("nobody else has it")
-    }
-
-    /// Replaces the bytes at `old`, with which the entry at `index` ends, and adjusts the starts of the later
-    /// entries.
-    fn resize_entry(&mut self, index: usize, old: Range<usize>, new: &[u8]) {
-        let (before, after) = (old.len(), new.len());
-        self.replace(old, new);
-        if before == after {
-            return;
-        }
-        let first = self.bytes.len() - 2 - 2 * (self.count() - index - 1);
-        let end = self.bytes.len() - 2;
-        for start in self.bytes[first..end].as_chunks_mut::<2>().0 {
-            let moved = usize::from(u16::from_le_bytes(*start)) + after - before;
-            *start = short(moved);
-        }
-    }
-
-    fn replace(&mut self, old: Range<usize>, new: &[u8]) {
-        let len = self.bytes.len();
-        let end = old.start + new.len();
-        if end > old.end {
-            if self.bytes.capacity() < len + end - old.end {
-                self.bytes.reserve_exact(with_slack(end - old.end));
-            }
-            self.bytes.resize(len + end - old.end, 0);
-            self.bytes.copy_within(old.end..len, end);
-        } else {
-            self.bytes.copy_within(old.end.., end);
-            self.bytes.truncate(len + end - old.end);
-            // A short value may have replaced a long one, or most entries were removed.
-            if self.bytes.capacity() > 2 * (self.bytes.len() + SLACK_BYTES) {
-                self.bytes.shrink_to(self.bytes.len() + SLACK_BYTES);
-            }
-        }
-        self.bytes[old.start..end].copy_from_slice(new);
-    }
-
-    /// Checks bytes from a peer or a disk. Each sequence of entries has exactly one valid encoding.
-    pub(super) fn is_well_formed(&self) -> bool {
-        let Some(end) = self.bytes.len().checked_sub(2) else { return false };
-        let count = self.short_at(end);
-        let Some(starts) = end.checked_sub(2 * count).filter(|_| count > 0) else { return false };
-        if count > 1 && self.bytes.len() > PAGE_BYTES_MAX {
-            return false;
-        }
-        let mut ends = (1..count).map(|index| self.short_at(starts + 2 * index)).chain([starts]);
-        let mut start = self.short_at(starts);
-        let mut last: Option<&[u8]> = None;
-        start == 0
-            && ends.all(|end| {
-                let entry = self.bytes.get(start..end).filter(|_| end <= starts);
-                let Some((len, rest)) = entry.and_then(decode_len) else { return false };
-                let Some(key) = rest.get(..len) else { return false };
-                start = end;
-                last.replace(key).is_none_or(|last| last < key)
-            })
-    }
-}
-
-/// The result of a write to a page.
-pub(super) enum Put {
-    /// The page contains the entry.
-    InPlace,
-    /// These pages must replace the page.
-    CutUp(Vec<Arc<Page>>),
-}
-
-/// The capacity to add for a write of `more` bytes. Slack helps only if a further such write fits into it.
-/// Otherwise it may just move the page into a larger size class of the allocator.
-fn with_slack(more: usize) -> usize {
-    if (1..=SLACK_BYTES).contains(&more) { more + SLACK_BYTES } else { more }
-}
-
-const CHECKED: &str = "pages are written here, or checked when they come from outside";
-
-fn encode(key: &[u8], value: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(key.len() + value.len() + 3);
-    let mut len = key.len();
-    while len >= 0x80 {
-        bytes.push(low_bits(len) | 0x80);
-        len >>= 7;
-    }
-    bytes.push(low_bits(len));
-    bytes.extend_from_slice(key);
-    bytes.extend_from_slice(value);
-    bytes
-}
-
-/// The key of the first entry in these bytes.
-fn key_of(bytes: &[u8]) -> &[u8] {
-    let (len, rest) = decode_len(bytes).expect(CHECKED);
-    &rest[..len]
-}
-
-/// Bytes of the encoded length of a key.
-fn encoded_len(key: &[u8]) -> usize {
-    (usize::BITS - key.len().leading_zeros()).div_ceil(7).max(1) as usize
-}
-
-fn low_bits(len: usize) -> u8 {
-    u8::try_from(len & 0x7f).expect("seven bits")
-}
-
-/// Decodes a length, which must have its shortest encoding. Returns the remaining bytes too.
-#[inline]
-fn decode_len(bytes: &[u8]) -> Option<(usize, &[u8])> {
-    if let [len @ ..0x80, rest @ ..] = bytes {
-        return Some((usize::from(*len), rest));
-    }
-    let (mut len, mut shift) = (0, 0);
-    for (place, byte) in bytes.iter().enumerate().take(4) {
-        len |= usize::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return (*byte != 0 || place == 0).then_some((len, &bytes[place + 1..]));
-        }
-        shift += 7;
-    }
-    None
-}
-
-fn short(number: usize) -> [u8; 2] {
-    u16::try_from(number).expect("a page of several entries is short").to_le_bytes()
-}
-
-impl Page {
     /// For tests: a copy with one flipped bit and the digest of the original, as a memory error leaves it.
     /// `bit` counts modulo the length.
-    pub(super) fn flipped(&self, bit: usize) -> Page {
-        let mut bytes = self.bytes.clone();
+    pub(super) fn flipped(&self, bit: usize) -> Arc<Page> {
+        let mut bytes = self.peek().bytes().to_vec();
         let place = (bit / 8) % bytes.len();
         bytes[place] ^= 1 << (bit % 8);
-        Page { digest: self.digest.clone(), ..Page::of_bytes(bytes) }
+        Page::admitted(self.first_key.clone(), Frame::of_bytes(bytes), self.known_digest())
+    }
+
+    #[inline]
+    fn body(&self) -> MutexGuard<'_, Body> {
+        self.body.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_page_frees_the_memory_of_a_long_value_that_a_short_one_replaces() {
-        let mut page = Arc::new(Page::new(b"k", &[7; 200_000]));
-        Page::put(&mut page, Ok(0), b"k", b"short");
-        assert_eq!(page.entry(0), (&b"k"[..], &b"short"[..]));
-        assert!(page.bytes.capacity() < PAGE_BYTES_MIN, "{}", page.bytes.capacity());
+impl Resident for Page {
+    fn take_turn(&self, backing: &dyn Backing) -> Turn {
+        let mut body = self.body();
+        if std::mem::take(&mut body.is_used) {
+            return Turn::Stays;
+        }
+        let Some(frame) = body.frame.clone() else { return Turn::Leaves };
+        if body.home.is_none() {
+            let digest = frame.digest();
+            // A damaged page stays in memory, where the next checkpoints find it.
+            if *body.digest.get_or_insert(digest) != digest {
+                return Turn::Leaves;
+            }
+            let Some(home) = backing.spill(frame.bytes()) else { return Turn::NoRoom };
+            body.home = Some(home);
+        }
+        let load = if frame.is_well_formed() { frame.load() } else { Load::default() };
+        body.len = u32::try_from(frame.bytes().len()).expect("a chunk is small");
+        body.entries = u16::try_from(load.entries).expect("their number has 16 bits");
+        body.entry_bytes = u32::try_from(load.bytes).expect("a chunk is small");
+        body.frame = None;
+        Turn::Leaves
     }
 }
+
+impl Body {
+    fn digest(&mut self) -> Digest {
+        *self.digest.get_or_insert_with(|| self.frame.as_ref().expect(EVICTED).digest())
+    }
+
+    /// Reads an evicted page, and checks its digest. It needs no lock.
+    fn reader(&self) -> impl FnOnce() -> Frame + use<> {
+        let (Home { file, offset }, digest) = self.home.clone().zip(self.digest).expect(EVICTED);
+        let len = self.len as usize;
+        move || match file.read(offset, len).map(Frame::of_bytes) {
+            Ok(frame) if frame.digest() == digest => frame,
+            Ok(_) => file.abandon(offset, &io::Error::other("it does not match its digest")),
+            Err(error) => file.abandon(offset, &error),
+        }
+    }
+}
+
+const EVICTED: &str = "a page loses its frame only with a digest and a home";

@@ -1,7 +1,4 @@
-//! The one way from a table, an index or the timers to the bytes of their pages.
-//!
-//! A tree keeps its pages only here, and the list is private. So this module alone knows that all of them are
-//! in memory.
+//! The pages of a block. A search needs only their first keys, so it reads nothing from the disk.
 
 use std::ops::RangeBounds;
 use std::slice;
@@ -32,7 +29,7 @@ impl Pages {
     }
 
     #[inline]
-    pub(crate) fn read(&self, index: usize) -> &Page {
+    pub(crate) fn read(&self, index: usize) -> &Arc<Page> {
         &self.0.items()[index]
     }
 
@@ -42,7 +39,7 @@ impl Pages {
         self.0.item_mut(index)
     }
 
-    /// Reads all pages, for a checkpoint, a conversion or a check.
+    /// All pages, for a checkpoint, a conversion or a check.
     #[inline]
     pub(crate) fn iter(&self) -> slice::Iter<'_, Arc<Page>> {
         self.0.items().iter()

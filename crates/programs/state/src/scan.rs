@@ -1,7 +1,6 @@
 //! The entries of a range of keys, from either end. A scan merges the stripes of a table with the writes of
 //! its command. It costs one search in each stripe, and then a constant time for each entry.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::marker::PhantomData;
@@ -10,7 +9,8 @@ use std::sync::Arc;
 
 use crate::key::Key;
 use crate::key_range::KeyRange;
-use crate::tree::{Entries, Tree};
+use crate::row::Row;
+use crate::tree::{Rows, Tree};
 use crate::value::{Value, decode};
 use crate::written::Written;
 
@@ -18,7 +18,7 @@ pub(super) struct Scan<'a, K, V> {
     trees: Vec<&'a Tree>,
     written: Option<Arc<Written>>,
     /// The start and the end of the keys that are left.
-    left: [Bound<Cow<'a, [u8]>>; 2],
+    left: [Bound<Limit>; 2],
     /// For each direction, from its first use on.
     stored: [Option<Merged<'a>>; 2],
     types: PhantomData<fn() -> (K, V)>,
@@ -31,33 +31,34 @@ impl<'a, K: Key, V: Value> Scan<'a, K, V> {
         written: Option<Arc<Written>>,
         (start, end): KeyRange,
     ) -> Scan<'a, K, V> {
-        let (trees, left) = (trees.into_iter().collect(), [start.map(Cow::Owned), end.map(Cow::Owned)]);
+        let (trees, left) = (trees.into_iter().collect(), [start.map(Limit::Key), end.map(Limit::Key)]);
         Scan { trees, written, left, stored: [None, None], types: PhantomData }
     }
 
     fn step(&mut self, direction: Direction) -> Option<(K, V)> {
         let side = direction as usize;
         loop {
-            let [start, end] = self.left.each_ref().map(|bound| bound.as_ref().map(|key| &**key));
+            let [start, end] = self.left.each_ref().map(|bound| bound.as_ref().map(Limit::key));
             let is_left = |key: &[u8]| (start, end).contains(key);
             let from = [start, end][side];
             let stored = self.stored[side].get_or_insert_with(|| Merged::new(&self.trees, from, direction));
-            let next = stored.peek().filter(|(key, _)| is_left(key));
+            let next = stored.peek().filter(|key| is_left(key));
             let own = self.written.as_deref().and_then(|Written { entries, .. }| match direction {
                 Direction::Forward => entries.range::<[u8], _>((from, Bound::Unbounded)).next(),
                 Direction::Backward => entries.range::<[u8], _>((Bound::Unbounded, from)).next_back(),
             });
-            let is_first = |key: &[u8]| next.is_none_or(|(next, _)| direction.compare(key, next).is_le());
+            let is_first = |key: &[u8]| next.is_none_or(|next| direction.compare(key, next).is_le());
             let Some((key, value)) = own.filter(|(key, _)| is_left(key) && is_first(key)) else {
-                let (key, value) = next?;
-                stored.advance();
-                self.left[side] = Bound::Excluded(Cow::Borrowed(key));
-                return Some(decoded(key, value));
+                next?;
+                let row = stored.advance()?;
+                let entry = decoded(row.key(), row.value());
+                self.left[side] = Bound::Excluded(Limit::Row(row));
+                return Some(entry);
             };
-            if next.is_some_and(|(replaced, _)| replaced == key) {
+            if next.is_some_and(|replaced| replaced == key) {
                 stored.advance();
             }
-            self.left[side] = Bound::Excluded(Cow::Owned(key.clone()));
+            self.left[side] = Bound::Excluded(Limit::Key(key.clone()));
             if let Some(value) = value {
                 return Some(decoded(key, value));
             }
@@ -97,7 +98,20 @@ impl Direction {
     }
 }
 
-type Pair<'a> = (&'a [u8], &'a [u8]);
+/// The key of a bound. That of a stored row needs no copy.
+enum Limit {
+    Key(Vec<u8>),
+    Row(Row),
+}
+
+impl Limit {
+    fn key(&self) -> &[u8] {
+        match self {
+            Limit::Key(key) => key,
+            Limit::Row(row) => row.key(),
+        }
+    }
+}
 
 /// Merges the entries of several stripes by key.
 struct Merged<'a>(BinaryHeap<Head<'a>>);
@@ -111,33 +125,35 @@ impl<'a> Merged<'a> {
         Merged(trees.iter().filter_map(head).collect())
     }
 
-    fn peek(&self) -> Option<Pair<'a>> {
-        self.0.peek().map(|head| head.pair)
+    /// The next key.
+    fn peek(&self) -> Option<&[u8]> {
+        self.0.peek().map(|head| head.row.key())
     }
 
-    fn advance(&mut self) {
-        let next = self.0.pop().and_then(|head| Head::of(head.rest, head.direction));
-        self.0.extend(next);
+    fn advance(&mut self) -> Option<Row> {
+        let Head { row, rest, direction } = self.0.pop()?;
+        self.0.extend(Head::of(rest, direction));
+        Some(row)
     }
 }
 
 /// The next entry of a stripe. The one that a scan meets first is the greatest.
 struct Head<'a> {
-    pair: Pair<'a>,
-    rest: Entries<'a>,
+    row: Row,
+    rest: Rows<'a>,
     direction: Direction,
 }
 
 impl<'a> Head<'a> {
-    fn of(mut rest: Entries<'a>, direction: Direction) -> Option<Head<'a>> {
-        let pair = if direction == Direction::Forward { rest.next() } else { rest.previous() }?;
-        Some(Head { pair, rest, direction })
+    fn of(mut rest: Rows<'a>, direction: Direction) -> Option<Head<'a>> {
+        let row = if direction == Direction::Forward { rest.next() } else { rest.previous() }?;
+        Some(Head { row, rest, direction })
     }
 }
 
 impl Ord for Head<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.direction.compare(other.pair.0, self.pair.0)
+        self.direction.compare(other.row.key(), self.row.key())
     }
 }
 
@@ -149,7 +165,7 @@ impl PartialOrd for Head<'_> {
 
 impl PartialEq for Head<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.pair.0 == other.pair.0
+        self.row.key() == other.row.key()
     }
 }
 

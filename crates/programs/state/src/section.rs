@@ -41,7 +41,7 @@ impl Section {
         assert!((1..=SECTION_CHUNKS_MAX).contains(&chunks.len()), "a section of {} chunks", chunks.len());
         let leaves: Vec<Digest> = chunks.iter().map(Chunk::digest).collect();
         let turns = leaves.iter().map(|leaf| leaf.0[0]).collect();
-        let bytes = chunks.iter().map(|chunk| chunk.bytes().len() as u64).sum();
+        let bytes = chunks.iter().map(|chunk| chunk.size() as u64).sum();
         Section(Arc::new(Inner { digest: Section::digest_of(&leaves), bytes, chunks, turns }))
     }
 

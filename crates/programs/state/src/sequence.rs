@@ -32,7 +32,7 @@ impl Sequence {
         };
         let _commits = commits.lock().await;
         let tree = &stripes.of(&[]).tree;
-        let last = tree.unordered(|tree| tree.get(&[]).map(<[u8]>::to_vec));
+        let last = tree.unordered(|tree| tree.get(&[]).as_deref().map(<[u8]>::to_vec));
         let next = last.as_deref().map_or(0, decode::<u64>).checked_add(1).expect(EXHAUSTED);
         tree.unordered(|tree| write_back(&stripes.name, tree, &[], Some(&next)));
         next

@@ -81,8 +81,8 @@ impl Stored {
         let rows = self.tables.iter().filter(|(name, _)| !is_index(name)).flat_map(|(name, trees)| {
             trees.iter().flat_map(|tree| tree.from(Bound::Unbounded)).map(move |row| (&**name, row))
         });
-        rows.fold(Digest::default(), |all, row| {
-            Digest::of_bulk(b"SMRCLOUD-ROWS-OF-STATE-1", &smr_wire::encode(&(all, row)))
+        rows.fold(Digest::default(), |all, (name, row)| {
+            Digest::of_bulk(b"SMRCLOUD-ROWS-OF-STATE-1", &smr_wire::encode(&(all, name, row.pair())))
         })
     }
 

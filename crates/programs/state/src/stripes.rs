@@ -13,8 +13,10 @@ use smr_scheduler::{Condvar, Mutex, MutexGuard};
 
 pub(super) use self::indexed::{IndexEntry, Indexed, exclusive_fields, rows_with, split};
 use crate::chunk::RestoreError;
+use crate::frame::Frame;
 use crate::journal::Journal;
 use crate::page::{Fits, Page, Stamp};
+use crate::row::Row;
 use crate::shown::entry_name;
 use crate::tree::Tree;
 
@@ -160,7 +162,8 @@ impl Stripes {
         for ((place, blocks), before) in blocks.iter().enumerate().zip(self.at_rest()) {
             let count = blocks.iter().map(|count| *count as usize).sum();
             let (own, after) = rest.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
-            let tree = before.replaced(own, blocks, |page| self.check_page(place, page));
+            let stamp = Stamp::of(self.fits, place, self.stripes.len());
+            let tree = before.replaced(own, blocks, stamp, |frame| self.check_page(place, frame));
             trees.push(tree.map_err(|what| self.misfit(own).unwrap_or_else(|| wrong(what)))?);
             rest = after;
         }
@@ -177,7 +180,7 @@ impl Stripes {
             {
                 let named =
                     |what| self.misfit(std::slice::from_ref(page)).unwrap_or_else(|| self.wrong(what));
-                self.check_page(place, page).map_err(named)?;
+                self.check_page(place, &page.peek()).map_err(named)?;
                 page.stamp(stamp);
             }
         }
@@ -205,20 +208,16 @@ impl Stripes {
 
     /// Names the first entry of these pages that is not of the table's types.
     fn misfit(&self, pages: &[Arc<Page>]) -> Option<RestoreError> {
-        let pages = pages.iter().filter(|page| page.is_well_formed());
-        let mut entries = pages.flat_map(|page| (0..page.count()).map(|index| page.entry(index)));
-        let (key, _) = entries.find(|(key, value)| !(self.fits)(key, value))?;
-        Some(RestoreError::new(format!("{} is not of the declared types", entry_name(&self.name, key))))
+        let frames = pages.iter().map(|page| page.peek()).filter(|frame| frame.is_well_formed());
+        let row = frames.flat_map(Row::all).find(|row| !(self.fits)(row.key(), row.value()))?;
+        Some(RestoreError::new(format!("{} is not of the declared types", entry_name(&self.name, row.key()))))
     }
 
-    fn check_page(&self, place: usize, page: &Page) -> Result<(), &'static str> {
-        if page.has(Stamp::of(self.fits, place, self.stripes.len())) {
-            return Ok(());
-        }
+    fn check_page(&self, place: usize, page: &Frame) -> Result<(), &'static str> {
         if !page.is_well_formed() {
             return Err("a chunk is no page");
         }
-        for (key, value) in (0..page.count()).map(|index| page.entry(index)) {
+        for (key, value) in page.rows() {
             if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
                 return Err("an entry is too long");
             }

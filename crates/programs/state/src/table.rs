@@ -55,7 +55,7 @@ impl<K: Key, V: Value> Table<K, V> {
             return transaction.read(&self.stripes, &key).as_deref().map(decode);
         }
         let tree = self.stripes.of(&key).tree.lock().await;
-        tree.get(&key).map(decode)
+        tree.get(&key).as_deref().map(decode)
     }
 
     /// Whether `key` has a value.
@@ -65,7 +65,7 @@ impl<K: Key, V: Value> Table<K, V> {
             transaction.lock(&self.stripes, &[&key]).await;
             return transaction.read(&self.stripes, &key).as_deref().map(readable).is_some();
         }
-        self.stripes.of(&key).tree.lock().await.get(&key).map(readable).is_some()
+        self.stripes.of(&key).tree.lock().await.get(&key).as_deref().map(readable).is_some()
     }
 
     /// Sets the value of `key`.
@@ -177,7 +177,7 @@ impl<K: Key, V: Value> Table<K, V> {
     #[must_use]
     pub fn get_at_rest<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let key = key.key_bytes();
-        self.stripes.of(&key).at_rest(|tree| tree.get(&key).map(decode))
+        self.stripes.of(&key).at_rest(|tree| tree.get(&key).as_deref().map(decode))
     }
 
     /// All entries, while no command runs.

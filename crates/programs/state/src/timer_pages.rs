@@ -22,8 +22,9 @@ use smr_crypto::PublicKey;
 use smr_wire::{ClientId, Timestamp};
 
 use crate::chunk::{Chunk, RestoreError};
+use crate::frame::Frame;
 use crate::journal::Journal;
-use crate::page::{Fits, Page, Stamp};
+use crate::page::{Fits, Stamp};
 use crate::place::Place;
 use crate::stripes::VALUE_BYTES_MAX;
 use crate::timer::{Timer, TimerState};
@@ -152,7 +153,7 @@ impl TimerPages {
     /// Sets, replaces or cancels the timer of `name`.
     pub fn change(&mut self, name: &str, timer: Option<&Timer>) {
         let name = name.as_bytes();
-        match self.by_name.get(name).and_then(|value| located(name, value)) {
+        match self.by_name.get(name).as_deref().and_then(|value| located(name, value)) {
             Some(([], key)) => _ = self.by_time.remove(&key),
             Some((queue, key)) => self.held.remove(queue, &key),
             None => {}
@@ -184,7 +185,7 @@ impl TimerPages {
     /// The time of the earliest of them.
     #[inline]
     pub fn first_due(&self) -> Option<Timestamp> {
-        self.by_time.from(Bound::Unbounded).next().and_then(|(key, _)| time(key))
+        self.by_time.from(Bound::Unbounded).next().and_then(|row| time(row.key()))
     }
 
     #[inline]
@@ -223,13 +224,16 @@ impl TimerPages {
 
     fn by_time_from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = KeyedTimer> + use<'a> {
         let all = self.by_time.from(Bound::Included(first));
-        all.map(|(key, value)| KeyedTimer { key: key.to_vec(), timer: decode(key, value).expect(CHECKED) })
+        all.map(|row| KeyedTimer {
+            key: row.key().to_vec(),
+            timer: decode(row.key(), row.value()).expect(CHECKED),
+        })
     }
 
     fn by_name_from<'a>(&'a self, first: &str) -> impl Iterator<Item = Timer> + use<'a> {
         let names = self.by_name.from(Bound::Included(first.as_bytes()));
-        names.filter_map(|(name, value)| match located(name, value)? {
-            ([], key) => decode(&key, self.by_time.get(&key)?),
+        names.filter_map(|row| match located(row.key(), row.value())? {
+            ([], key) => decode(&key, &self.by_time.get(&key)?),
             (queue, key) => self.held.get(queue, &key),
         })
     }
@@ -355,13 +359,9 @@ fn read_tree<'a>(
     let count = blocks.iter().map(|count| *count as usize).sum();
     let (own, rest) = chunks.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
     let pages: Vec<_> = own.iter().map(|chunk| Arc::clone(chunk.page())).collect();
-    let check = |page: &Page| {
-        if page.has(Stamp::of(fits, 0, 1)) {
-            return Ok(());
-        }
-        let mut entries = page.is_well_formed().then(|| (0..page.count()).map(|index| page.entry(index)));
-        let all_fit = entries.as_mut().is_some_and(|entries| entries.all(|(key, value)| fits(key, value)));
+    let check = |page: &Frame| {
+        let all_fit = page.is_well_formed() && page.rows().all(|(key, value)| fits(key, value));
         if all_fit { Ok(()) } else { Err("a chunk is no page of timers") }
     };
-    Ok((Tree::default().replaced(&pages, blocks, check).map_err(wrong)?, rest))
+    Ok((Tree::default().replaced(&pages, blocks, Stamp::of(fits, 0, 1), check).map_err(wrong)?, rest))
 }

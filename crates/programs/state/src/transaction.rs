@@ -21,13 +21,14 @@ use smr_wire::Timestamp;
 use crate::events::Shared;
 use crate::index_definition::is_index;
 use crate::key_range::{EVERYTHING, Interval, KeyRange, beginning_with, key_in};
+use crate::load::Load;
 use crate::place::Place;
 use crate::read_ranges::ReadRanges;
 use crate::stored::Stored;
 use crate::stripes::Stripes;
 use crate::timer::Timer;
 use crate::timer_pages::TimerChanges;
-use crate::tree::{Load, Tree};
+use crate::tree::Tree;
 use crate::value::{TOO_LONG, Value, fits};
 use crate::writes::Write;
 use crate::written::Written;
@@ -314,9 +315,10 @@ impl Transaction {
     }
 
     fn committed(&self, table: &Stripes, key: &[u8]) -> Option<Vec<u8>> {
+        let copy = |tree: &Tree| tree.get(key).as_deref().map(<[u8]>::to_vec);
         match &self.snapshot {
-            Some(snapshot) => snapshot.tables[&table.name][table.place_of(key)].get(key).map(<[u8]>::to_vec),
-            None => table.of(key).tree.unordered(|tree| tree.get(key).map(<[u8]>::to_vec)),
+            Some(snapshot) => copy(&snapshot.tables[&table.name][table.place_of(key)]),
+            None => table.of(key).tree.unordered(|tree| copy(tree)),
         }
     }
 
@@ -388,7 +390,8 @@ impl Transaction {
                 uncounted: written.entries.keys().map(|key| (key.clone(), None)).collect(),
             });
             for (key, old) in std::mem::take(uncounted) {
-                let old = old.unwrap_or_else(|| Load::of(&key, trees[table.place_of(&key)].get(&key)));
+                let old =
+                    old.unwrap_or_else(|| Load::of(&key, trees[table.place_of(&key)].get(&key).as_deref()));
                 counted.replace(old, Load::of(&key, written.entries[&key].as_deref()));
             }
             *counted
@@ -529,8 +532,9 @@ impl Effects {
     /// that timer's own.
     pub fn growth(&self, is_of_timer: bool) -> u64 {
         let replaced = self.written.iter().flat_map(|written| {
-            let load =
-                |key: &Vec<u8>| written.stripes.of(key).tree.unordered(|it| Load::of(key, it.get(key)).bytes);
+            let load = |key: &Vec<u8>| {
+                written.stripes.of(key).tree.unordered(|it| Load::of(key, it.get(key).as_deref()).bytes)
+            };
             written.entries.keys().map(load)
         });
         self.bytes().saturating_sub(replaced.chain(self.commands().take(is_of_timer.into())).sum())

@@ -9,14 +9,16 @@
 //! part of the state: a checkpoint has a chunk for each page and a section for each block.
 
 use std::collections::BTreeSet;
-use std::iter::Sum;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::frame::{Edit, Frame, can_merge, is_short};
 use crate::journal::Journal;
-use crate::page::{Page, Put, Stamp};
+use crate::load::Load;
+use crate::page::{Page, Stamp};
 use crate::pages::Pages;
+use crate::row::{Bytes, Row};
 use crate::run::{First, Run};
 use crate::section::{SECTION_CHUNKS_MAX, Section};
 
@@ -24,37 +26,6 @@ use crate::section::{SECTION_CHUNKS_MAX, Section};
 /// block, and the list of blocks. A checkpoint checks all pages of each changed block, and each unchanged
 /// block once. Larger blocks make the first list longer, smaller ones the second.
 pub(super) const BLOCK_PAGES_MAX: usize = SECTION_CHUNKS_MAX;
-
-/// Number of entries and their size.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Load {
-    /// Number of entries.
-    pub entries: u64,
-    /// Bytes of the encoded keys and values.
-    pub bytes: u64,
-}
-
-impl Load {
-    /// The load of one key.
-    pub(super) fn of(key: &[u8], value: Option<&[u8]>) -> Load {
-        value.map_or_else(Load::default, |value| Load { entries: 1, bytes: bytes_of(key, value) })
-    }
-
-    /// Replaces a part of this load.
-    pub(super) fn replace(&mut self, old: Load, new: Load) {
-        self.entries = self.entries + new.entries - old.entries;
-        self.bytes = self.bytes + new.bytes - old.bytes;
-    }
-}
-
-impl Sum for Load {
-    fn sum<I: Iterator<Item = Load>>(loads: I) -> Load {
-        loads.fold(Load::default(), |sum, load| Load {
-            entries: sum.entries + load.entries,
-            bytes: sum.bytes + load.bytes,
-        })
-    }
-}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tree {
@@ -107,41 +78,43 @@ struct At {
 }
 
 impl Tree {
-    /// Builds a tree from these pages, with the given number of pages in each block. Pages that this tree
-    /// contains were checked before; `check` verifies the others. Pages that are only in this tree are not
-    /// read, because a memory error may have damaged them.
+    /// Builds a tree from these pages, with the given number of pages in each block. Pages with the `stamp`,
+    /// and those that this tree contains, were checked before; `check` verifies the others. Pages that are
+    /// only in this tree are not read, because a memory error may have damaged them.
     pub(super) fn replaced(
         &self,
         pages: &[Arc<Page>],
         blocks: &[u32],
-        check: impl Fn(&Page) -> Result<(), &'static str>,
+        stamp: Stamp,
+        check: impl Fn(&Frame) -> Result<(), &'static str>,
     ) -> Result<Tree, &'static str> {
         let own = self.shared_blocks().iter().flat_map(|block| block.pages().iter());
         let own: BTreeSet<*const Page> = own.map(Arc::as_ptr).collect();
-        let (mut loads, mut last_key) = (Vec::with_capacity(blocks.len()), None);
-        // Block by block, so that each page enters the processor's cache only once.
+        let (mut loads, mut previous) = (Vec::with_capacity(pages.len()), None);
+        for page in pages {
+            let new = (!page.has(stamp) && !own.contains(&Arc::as_ptr(page))).then(|| page.peek());
+            new.as_deref().map_or(Ok(()), &check)?;
+            loads.push(new.as_deref().map_or_else(|| page.load(), Frame::load));
+            if let Some((before, frame)) = previous.replace((page, new.clone())) {
+                // Between known pages the first keys suffice, so that an abort reads nothing from the disk.
+                let frame = frame.or_else(|| new.map(|_| before.peek()));
+                if frame.as_deref().map_or(before.first_key(), Frame::last_key) >= page.first_key() {
+                    return Err("its keys do not ascend");
+                }
+            }
+        }
         let (mut rest, mut made) = (pages, Vec::with_capacity(blocks.len()));
         for count in blocks {
             let count = usize::try_from(*count).ok().filter(|count| (1..=BLOCK_PAGES_MAX).contains(count));
             let (block, after) =
                 count.and_then(|count| rest.split_at_checked(count)).ok_or("no such blocks")?;
-            for page in block {
-                if !own.contains(&Arc::as_ptr(page)) {
-                    check(page)?;
-                }
-                if last_key.replace(page.last_key()) >= Some(page.first_key()) {
-                    return Err("its keys do not ascend");
-                }
-            }
-            loads.push(block.iter().map(|page| load_of(page)).sum::<Load>());
             made.push(Arc::new(Block::new(Pages::new(block.to_vec()))));
             rest = after;
         }
         if !rest.is_empty() {
             return Err("no such blocks");
         }
-        let load = loads.into_iter().sum();
-        let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
+        let (load, page_bytes) = (loads.into_iter().sum(), bytes_of(pages) as u64);
         Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, ..Tree::default() })
     }
 
@@ -149,7 +122,7 @@ impl Tree {
     pub(super) fn of_pages(pages: &[Arc<Page>], load: Load) -> Tree {
         let length = pages.len().div_ceil(pages.len().div_ceil(BLOCK_PAGES_MAX).max(1)).max(1);
         let blocks = pages.chunks(length).map(|pages| Arc::new(Block::new(Pages::new(pages.to_vec()))));
-        let page_bytes = pages.iter().map(|page| page.bytes().len() as u64).sum();
+        let page_bytes = bytes_of(pages) as u64;
         Tree { blocks: Arc::new(Run::new(blocks.collect())), load, page_bytes, ..Tree::default() }
     }
 
@@ -202,42 +175,35 @@ impl Tree {
         self.shared_blocks().iter().flat_map(|block| block.pages().iter()).for_each(|page| page.stamp(stamp));
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let page = self.page(self.find(key)?);
-        page.search(key).ok().map(|index| page.entry(index).1)
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
+        let frame = self.page(self.find(key)?).frame();
+        let index = frame.search(key).ok()?;
+        Some(Row::new(frame, index).value)
     }
 
     /// Sets the value of `key`. Writes nothing if the value is equal.
     pub(super) fn set(&mut self, key: &[u8], value: &[u8]) {
+        let new = Load::of(key, Some(value));
         let Some(at) = self.find(key) else {
             self.journal.note(&(key, Some(value)));
-            let page = Page::new(key, value);
-            self.resize(0, page.bytes().len());
-            let block = Block::new(Pages::new(vec![Arc::new(page)]));
-            self.blocks = Arc::new(Run::new(vec![Arc::new(block)]));
-            self.load = Load { entries: 1, bytes: bytes_of(key, value) };
+            let page = Page::new(Frame::new(key, value));
+            self.resize(0, page.len());
+            self.blocks = Arc::new(Run::new(vec![Arc::new(Block::new(Pages::new(vec![page])))]));
+            self.load = new;
             return;
         };
-        let page = self.page(at);
-        let found = page.search(key);
-        let old = found.ok().map(|index| page.entry(index).1);
+        let frame = self.page(at).frame();
+        let found = frame.search(key);
+        let old = found.ok().map(|index| frame.entry(index).1);
         if old == Some(value) {
             return;
         }
-        let (before, len) = (old.map_or(0, |old| bytes_of(key, old)), page.bytes().len());
-        self.load.entries += u64::from(old.is_none());
-        self.load.bytes += bytes_of(key, value);
-        self.load.bytes -= before;
+        self.load.replace(Load::of(key, old), new);
         self.journal.note(&(key, Some(value)));
-        match Page::put(self.page_mut(at), found, key, value) {
-            Put::InPlace => {
-                self.resize(len, self.page(at).bytes().len());
-                if found == Err(0) {
-                    self.renew(at);
-                }
-                self.merge(at);
-            }
-            Put::CutUp(pages) => self.replace(at, pages),
+        let edit = Edit::Put { found, key, value };
+        match frame.overflow(edit) {
+            None => self.edit(at, frame, edit),
+            Some(frames) => self.replace(at, frames.into_iter().map(Page::new).collect()),
         }
     }
 
@@ -252,19 +218,12 @@ impl Tree {
     /// Returns whether the entry existed.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
         let Some(at) = self.find(key) else { return false };
-        let page = self.page(at);
-        let Ok(index) = page.search(key) else { return false };
-        let (bytes, alone) = (bytes_of(key, page.entry(index).1), page.count() == 1);
-        self.load = Load { entries: self.load.entries - 1, bytes: self.load.bytes - bytes };
+        let frame = self.page(at).frame();
+        let Ok(index) = frame.search(key) else { return false };
+        self.load.replace(Load::of(key, Some(frame.entry(index).1)), Load::default());
         self.journal.note(&(key, None::<&[u8]>));
-        if !alone {
-            let len = self.page(at).bytes().len();
-            Page::remove(self.page_mut(at), index);
-            self.resize(len, self.page(at).bytes().len());
-            if index == 0 {
-                self.renew(at);
-            }
-            self.merge(at);
+        if frame.count() > 1 {
+            self.edit(at, frame, Edit::Remove(index));
         } else {
             self.replace(at, Vec::new());
         }
@@ -272,28 +231,31 @@ impl Tree {
     }
 
     /// The entries from `start` on, in order.
-    pub(super) fn from(&self, start: Bound<&[u8]>) -> Entries<'_> {
-        let mut entries = Entries { tree: self, at: At { block: 0, page: 0 }, index: 0 };
+    pub(super) fn from(&self, start: Bound<&[u8]>) -> Rows<'_> {
+        let mut rows = Rows { tree: self, at: At { block: 0, page: 0 }, frame: None, index: 0 };
         if let Bound::Included(key) | Bound::Excluded(key) = start
             && let Some(at) = self.find(key)
         {
-            entries.at = at;
-            entries.index = match self.page(at).search(key) {
+            rows.at = at;
+            rows.index = match rows.frame().search(key) {
                 Ok(index) if matches!(start, Bound::Excluded(_)) => index + 1,
                 Ok(index) | Err(index) => index,
             };
         }
-        entries
+        rows
     }
 
-    /// The position behind the last entry up to `end`, for [`Entries::previous`].
-    pub(super) fn after(&self, end: Bound<&[u8]>) -> Entries<'_> {
+    /// The position behind the last entry up to `end`, for [`Rows::previous`].
+    pub(super) fn after(&self, end: Bound<&[u8]>) -> Rows<'_> {
         match end {
             Bound::Included(key) => self.from(Bound::Excluded(key)),
             Bound::Excluded(key) => self.from(Bound::Included(key)),
-            Bound::Unbounded => {
-                Entries { tree: self, at: At { block: self.blocks.items().len(), page: 0 }, index: 0 }
-            }
+            Bound::Unbounded => Rows {
+                tree: self,
+                at: At { block: self.blocks.items().len(), page: 0 },
+                frame: None,
+                index: 0,
+            },
         }
     }
 
@@ -304,7 +266,7 @@ impl Tree {
         Some(At { block, page })
     }
 
-    fn page(&self, at: At) -> &Page {
+    fn page(&self, at: At) -> &Arc<Page> {
         self.blocks.items()[at.block].pages.read(at.page)
     }
 
@@ -320,28 +282,34 @@ impl Tree {
         &mut block.pages
     }
 
-    /// Updates the lists after the first key of a page has changed.
-    fn renew(&mut self, at: At) {
-        self.block_mut(at.block).renew(at.page);
-        if at.page == 0 {
-            Arc::make_mut(&mut self.blocks).renew(at.block);
+    /// Edits the page whose bytes are `frame`.
+    fn edit(&mut self, at: At, frame: Arc<Frame>, edit: Edit<'_>) {
+        let before = frame.bytes().len();
+        let after = Page::edit(self.page_mut(at), frame, edit);
+        self.resize(before, after);
+        if edit.changes_first_key() {
+            self.block_mut(at.block).renew(at.page);
+            if at.page == 0 {
+                Arc::make_mut(&mut self.blocks).renew(at.block);
+            }
+        }
+        if is_short(after) {
+            self.merge(at);
         }
     }
 
     /// Merges a short page with a neighbour in its block.
     fn merge(&mut self, at: At) {
         let pages = self.blocks.items()[at.block].pages();
-        if !pages.read(at.page).is_short() {
-            return;
-        }
         for left in [Some(at.page), at.page.checked_sub(1)].into_iter().flatten() {
             if left + 1 >= pages.len() {
                 continue;
             }
-            let right = pages.read(left + 1);
-            if let Some(merged) = Page::merged(pages.read(left), right) {
-                self.resize(pages.read(left).bytes().len() + right.bytes().len(), merged.bytes().len());
-                self.block_mut(at.block).splice(left..left + 2, vec![Arc::new(merged)]);
+            let [one, other] = [left, left + 1].map(|index| pages.read(index));
+            if can_merge(one.len(), other.len()) {
+                let merged = Frame::merged(&one.frame(), &other.frame());
+                self.resize(one.len() + other.len(), merged.bytes().len());
+                self.block_mut(at.block).splice(left..left + 2, vec![Page::new(merged)]);
                 return;
             }
         }
@@ -349,7 +317,7 @@ impl Tree {
 
     /// Replaces a page by these pages.
     fn replace(&mut self, at: At, pages: Vec<Arc<Page>>) {
-        self.resize(self.page(at).bytes().len(), pages.iter().map(|page| page.bytes().len()).sum());
+        self.resize(self.page(at).len(), bytes_of(&pages));
         let block = self.block_mut(at.block);
         block.splice(at.page..=at.page, pages);
         let len = block.len();
@@ -368,55 +336,52 @@ impl Tree {
     }
 }
 
-fn load_of(page: &Page) -> Load {
-    let entries = (0..page.count()).map(|index| page.entry(index));
-    entries.map(|(key, value)| Load { entries: 1, bytes: bytes_of(key, value) }).sum()
+fn bytes_of(pages: &[Arc<Page>]) -> usize {
+    pages.iter().map(|page| page.len()).sum()
 }
 
-fn bytes_of(key: &[u8], value: &[u8]) -> u64 {
-    (key.len() + value.len()) as u64
-}
-
-/// An iterator over the entries of a tree.
-pub(super) struct Entries<'a> {
+/// An iterator over the entries of a tree. It holds one page at a time.
+pub(super) struct Rows<'a> {
     tree: &'a Tree,
     at: At,
+    /// The bytes of that page, once they are needed.
+    frame: Option<Arc<Frame>>,
     index: usize,
 }
 
-impl<'a> Entries<'a> {
+impl Rows<'_> {
     /// Moves back by one entry, and returns it.
-    pub(super) fn previous(&mut self) -> Option<(&'a [u8], &'a [u8])> {
+    pub(super) fn previous(&mut self) -> Option<Row> {
         if self.index == 0 {
             if self.at.page == 0 {
                 let block = self.at.block.checked_sub(1)?;
                 self.at = At { block, page: self.tree.blocks.items()[block].pages().len() };
             }
-            self.at.page -= 1;
-            self.index = self.tree.page(self.at).count();
+            (self.at.page, self.frame) = (self.at.page - 1, None);
+            self.index = self.frame().count();
         }
         self.index -= 1;
-        Some(self.tree.page(self.at).entry(self.index))
+        Some(Row::new(Arc::clone(self.frame()), self.index))
+    }
+
+    fn frame(&mut self) -> &Arc<Frame> {
+        self.frame.get_or_insert_with(|| self.tree.page(self.at).frame())
     }
 }
 
-impl<'a> Iterator for Entries<'a> {
-    type Item = (&'a [u8], &'a [u8]);
+impl Iterator for Rows<'_> {
+    type Item = Row;
 
-    fn next(&mut self) -> Option<Self::Item> {
+    fn next(&mut self) -> Option<Row> {
         loop {
-            let block = self.tree.blocks.items().get(self.at.block)?;
-            if self.at.page >= block.pages.len() {
+            if self.at.page >= self.tree.blocks.items().get(self.at.block)?.pages.len() {
                 self.at = At { block: self.at.block + 1, page: 0 };
-                continue;
-            }
-            let page = block.pages.read(self.at.page);
-            if self.index < page.count() {
+            } else if self.index < self.frame().count() {
                 self.index += 1;
-                return Some(page.entry(self.index - 1));
+                return Some(Row::new(Arc::clone(self.frame()), self.index - 1));
+            } else {
+                (self.at.page, self.frame, self.index) = (self.at.page + 1, None, 0);
             }
-            self.at.page += 1;
-            self.index = 0;
         }
     }
 }
@@ -431,7 +396,7 @@ impl Tree {
             let len = self.blocks.items()[block].pages().len();
             if page < len {
                 let page = self.page_mut(At { block, page });
-                *page = Arc::new(page.flipped(bit));
+                *page = page.flipped(bit);
                 return true;
             }
             page -= len;

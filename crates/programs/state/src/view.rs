@@ -8,11 +8,12 @@ use smr_scheduler::MutexGuard;
 
 use crate::key::{Key, KeyBytes, Prefix};
 use crate::key_range::{EVERYTHING, KeyRange, beginning_with, bounds};
+use crate::load::Load;
 use crate::paging::{Page, Paging, PagingError};
 use crate::scan::Scan;
 use crate::stripes::Stripes;
 use crate::transaction::Transaction;
-use crate::tree::{Load, Tree};
+use crate::tree::Tree;
 use crate::value::{Value, decode, encode, writable};
 use crate::writes::note;
 use crate::written::Written;
@@ -49,7 +50,7 @@ impl<K: Key, V: Value> View<K, V> {
     pub fn get_unstriped<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let ([tree], key) = (&self.trees[..], key.key_bytes()) else { panic!("the table has stripes") };
         let own = self.written.as_ref().and_then(|written| written.entries.get(&*key));
-        own.map_or_else(|| tree.get(&key), Option::as_deref).map(decode)
+        own.map_or_else(|| tree.get(&key).as_deref().map(decode), |own| own.as_deref().map(decode))
     }
 
     /// Number and size of the entries of each stripe.
@@ -144,7 +145,7 @@ impl<'a, K: Key, V: Value> Whole<'a, K, V> {
     pub fn get<Q: KeyBytes<Of = K> + ?Sized>(&self, key: &Q) -> Option<V> {
         let key = key.key_bytes();
         match &self.lock {
-            Lock::Stripes(trees) => trees[self.stripes.place_of(&key)].get(&key).map(decode),
+            Lock::Stripes(trees) => trees[self.stripes.place_of(&key)].get(&key).as_deref().map(decode),
             Lock::Keys(transaction, _) => transaction.read(self.stripes, &key).as_deref().map(decode),
         }
     }
@@ -233,7 +234,8 @@ fn loads(trees: &[Tree], written: Option<&Written>) -> Vec<Load> {
     let Some(Written { stripes, entries }) = written else { return loads };
     for (key, value) in entries {
         let place = stripes.place_of(key);
-        loads[place].replace(Load::of(key, trees[place].get(key)), Load::of(key, value.as_deref()));
+        loads[place]
+            .replace(Load::of(key, trees[place].get(key).as_deref()), Load::of(key, value.as_deref()));
     }
     loads
 }

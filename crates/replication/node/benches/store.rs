@@ -8,6 +8,7 @@
 #[path = "store/states.rs"]
 mod states;
 
+use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -206,11 +207,11 @@ impl Chunks for AllNew {
         name
     }
 
-    fn bytes(&self, _index: usize) -> &[u8] {
-        CHUNK
+    fn bytes(&self, _index: usize) -> Cow<'_, [u8]> {
+        CHUNK.into()
     }
 
-    fn is_sound(&self, _index: usize) -> bool {
+    fn is_sound(&self, _index: usize, _bytes: &[u8]) -> bool {
         true
     }
 }

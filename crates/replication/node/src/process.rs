@@ -7,6 +7,7 @@ pub(crate) mod core_dumps;
 pub mod entry;
 pub mod exit_report;
 pub mod log;
+mod lost_page;
 pub(crate) mod preparer;
 pub mod rehearsal;
 mod replacement;

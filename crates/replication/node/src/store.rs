@@ -7,13 +7,15 @@
 //!
 //! `recovery` finds the last state and votes, or begins an empty store. `read_only` only reads that state.
 //! [`files`] implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and
-//! `keeper` connects them to the event loop. `directory` moves and removes whole stores.
+//! `keeper` connects them to the event loop. `directory` moves and removes whole stores. [`paging`] reads
+//! the pages that are not in memory.
 
 mod directory;
 pub mod files;
 pub(crate) mod from_snapshot;
 pub(crate) mod keeper;
 pub(crate) mod leftovers;
+pub mod paging;
 pub(crate) mod read_only;
 pub(crate) mod recovery;
 pub mod tail;
@@ -60,7 +62,11 @@ pub fn waits_for_disk(pid: u32) -> bool {
 /// Size of a replica's store in bytes. A start reads at most that much. 0 if the size is unknown.
 #[must_use]
 pub fn stored_bytes(dir: &Path) -> u64 {
-    let files = fs::read_dir(dir.join(STORE_DIR)).into_iter().flatten();
+    bytes_in(&dir.join(STORE_DIR))
+}
+
+fn bytes_in(store: &Path) -> u64 {
+    let files = fs::read_dir(store).into_iter().flatten();
     files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
 }
 

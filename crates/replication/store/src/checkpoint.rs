@@ -51,6 +51,7 @@ mod chunk_file;
 mod plan;
 mod table;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::config::StoreConfig;
@@ -76,16 +77,37 @@ pub trait Chunks {
 
     fn name(&self, index: usize) -> ChunkName;
 
-    fn bytes(&self, index: usize) -> &[u8];
+    /// They may come from a file of the other chain.
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]>;
 
-    /// Whether the bytes still match the name, since memory may fail. Called for each
+    /// The number of those bytes.
+    fn size(&self, index: usize) -> usize {
+        self.bytes(index).len()
+    }
+
+    /// Whether the `bytes` that it has returned still match the name, since memory may fail. Called for each
     /// new chunk after it was copied.
-    fn is_sound(&self, index: usize) -> bool;
+    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool;
 
     /// Whether clients wait for this checkpoint. That may change while it is written.
     fn is_urgent(&self) -> bool {
         false
     }
+
+    /// The function that gets the place of each chunk once the checkpoint is durable, if there is one.
+    fn placer(&self) -> Option<Placer<'_>> {
+        None
+    }
+}
+
+/// Gets the index of a chunk, and its place.
+pub type Placer<'a> = Box<dyn FnMut(usize, ChunkPlace<'_>) + 'a>;
+
+/// Where the bytes of a chunk are. That file never changes, but a later checkpoint may remove it.
+#[derive(Clone, Copy, Debug)]
+pub struct ChunkPlace<'a> {
+    pub file: &'a str,
+    pub offset: u64,
 }
 
 impl<B: AsRef<[u8]>> Chunks for Vec<(ChunkName, B)> {
@@ -97,12 +119,12 @@ impl<B: AsRef<[u8]>> Chunks for Vec<(ChunkName, B)> {
         self[index].0
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
-        self[index].1.as_ref()
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
+        self[index].1.as_ref().into()
     }
 
     /// These names do not depend on the bytes, so there is no check.
-    fn is_sound(&self, _index: usize) -> bool {
+    fn is_sound(&self, _index: usize, _bytes: &[u8]) -> bool {
         true
     }
 }
@@ -204,6 +226,9 @@ impl<D: Disk> CheckpointWriter<D> {
         self.kept.retain(|standing| standing.slot != slot);
         self.kept.push(Standing { slot, files });
         self.kept.sort_unstable_by_key(|standing| standing.slot);
+        if let Some(placer) = chunks.placer() {
+            table.found(self.owner).locate(&self.disk, placer);
+        }
         let stay = self.config.checkpoints_kept;
         self.kept.drain(..self.kept.len().saturating_sub(stay));
         self.remove_others()?;
@@ -268,7 +293,7 @@ impl<D: Disk> CheckpointWriter<D> {
     /// Decides which chunks of a state are written.
     fn plan(&self, base: &mut Base, chunks: &dyn Chunks) -> Result<Plan, StoreError> {
         let known: usize = base.files.iter().flatten().map(|file| file.chunks as usize).sum();
-        let mut plan = Plan::new(self.config.salt, known.max(chunks.count()));
+        let mut plan = Plan::new(self.config.salt, known + chunks.count());
         let mut firsts = vec![None; base.files.len()];
         for (file, first) in base.files.iter().zip(&mut firsts) {
             let Some(file) = file else { continue };
@@ -295,7 +320,7 @@ impl<D: Disk> CheckpointWriter<D> {
             return (0, None);
         };
         let all: Vec<_> = (0..file.chunks as usize).map(|index| (index, ())).collect();
-        let read = chunk_file::read_chunks(&self.disk, self.owner, file, &all, |(), _| {});
+        let read = chunk_file::read_chunks(&self.disk, self.owner, file, &all, |(), _, _| {});
         if read.is_err() {
             plan.leave(|left| left == *place);
         }
@@ -336,8 +361,9 @@ impl<D: Disk> CheckpointWriter<D> {
                 Some(file) => file,
                 None => ChunkFileWriter::begin(&mut self.disk, self.owner, first + files.len() as u64)?,
             };
-            let place = file.add(&mut self.disk, &chunks.name(index), chunks.bytes(index))?;
-            if !chunks.is_sound(index) {
+            let bytes = chunks.bytes(index);
+            let place = file.add(&mut self.disk, &chunks.name(index), &bytes)?;
+            if !chunks.is_sound(index, &bytes) {
                 return Err(StoreError::Unsound { chunk: index });
             }
             plan.written(index, files.len(), place);

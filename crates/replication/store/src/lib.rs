@@ -58,7 +58,7 @@ mod segment;
 mod sheet;
 pub mod store;
 
-pub use checkpoint::{CheckpointWriter, ChunkName, Chunks, FoundCheckpoint, Kept};
+pub use checkpoint::{CheckpointWriter, ChunkName, ChunkPlace, Chunks, FoundCheckpoint, Kept, Placer};
 pub use config::StoreConfig;
 pub use disk::{Disk, FileEntry};
 pub use error::{Damage, Fault, OpenError, StoreError, Torn};

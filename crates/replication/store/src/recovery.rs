@@ -15,7 +15,7 @@ mod salvage;
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::checkpoint::{self, FoundCheckpoint};
+use crate::checkpoint::{self, ChunkPlace, FoundCheckpoint};
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::{Damage, Fault, OpenError, Proof, StoreError, Torn};
@@ -34,26 +34,32 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// Synced data is lost, the directory belongs to another owner, or the disk fails.
     pub fn open(disk: D, config: StoreConfig, owner: &[u8; 32]) -> Result<(Store<D>, Found), OpenError> {
-        open(disk, config, *owner, true)
+        open(disk, config, *owner, true, |_, bytes| bytes.to_vec())
     }
 
     /// Like [`Store::open`], for a caller that knows that the directory had a log. If there is none, it was
-    /// lost, and no new one is made.
+    /// lost, and no new one is made. `load` gets each chunk as it is read, so it need not keep the bytes.
     ///
     /// # Errors
     /// As for [`Store::open`].
-    pub fn reopen(disk: D, config: StoreConfig, owner: &[u8; 32]) -> Result<(Store<D>, Found), OpenError> {
-        open(disk, config, *owner, false)
+    pub fn reopen<C>(
+        disk: D,
+        config: StoreConfig,
+        owner: &[u8; 32],
+        load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+    ) -> Result<(Store<D>, Found<C>), OpenError> {
+        open(disk, config, *owner, false, load)
     }
 }
 
 /// `begins` allows to create a log where there is none.
-fn open<D: Disk>(
+fn open<D: Disk, C>(
     disk: D,
     config: StoreConfig,
     owner: [u8; 32],
     begins: bool,
-) -> Result<(Store<D>, Found), OpenError> {
+    load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+) -> Result<(Store<D>, Found<C>), OpenError> {
     if let Some(why) = config.fault() {
         return Err(OpenError::Config(why));
     }
@@ -61,7 +67,7 @@ fn open<D: Disk>(
     let mut opening = Opening { disk, config, owner, files };
     let owned = opening.check_owner()?;
     let (mut found_checkpoints, mut skipped) = opening.find_checkpoints()?;
-    let chunks = read_newest(&opening.disk, &mut found_checkpoints, &mut skipped);
+    let chunks = read_newest(&opening.disk, &mut found_checkpoints, &mut skipped, load);
     let (headers, log) = opening.read_log(found_checkpoints.first().map_or(0, |newest| newest.slot))?;
     let Some((newest, last)) = headers.last().zip(log.last()) else {
         if !begins || owned || opening.files.keys().any(|name| names::checkpoint_slot(name).is_some()) {
@@ -112,13 +118,14 @@ fn open<D: Disk>(
 }
 
 /// The chunks of the first intact checkpoint. Those before it are removed, and their damage is noted.
-fn read_newest<D: Disk>(
+fn read_newest<D: Disk, C>(
     disk: &D,
     found: &mut Vec<FoundCheckpoint>,
     skipped: &mut Vec<Damage>,
-) -> Vec<Vec<u8>> {
+    mut load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+) -> Vec<C> {
     while let Some(newest) = found.first() {
-        match newest.read(disk) {
+        match newest.read(disk, &mut load) {
             Ok(chunks) => return chunks,
             Err(damage) => skipped.push(damage),
         }
@@ -309,7 +316,7 @@ impl<D: Disk> Opening<D> {
     }
 
     /// Creates a log.
-    fn begin(mut self) -> Result<(Store<D>, Found), OpenError> {
+    fn begin<C>(mut self) -> Result<(Store<D>, Found<C>), OpenError> {
         let header = Header {
             owner: self.owner,
             number: 1,

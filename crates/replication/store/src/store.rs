@@ -42,12 +42,12 @@ pub struct Store<D> {
 
 /// The content of a store when it is opened.
 #[derive(Debug)]
-pub struct Found {
+pub struct Found<C = Vec<u8>> {
     /// Checkpoints to which the log reaches back, newest first. The first is intact. Of the others, only the
     /// tables were read; see [`CheckpointWriter::verify_older`].
     pub checkpoints: Vec<FoundCheckpoint>,
     /// The chunks of the first checkpoint.
-    pub chunks: Vec<Vec<u8>>,
+    pub chunks: Vec<C>,
     /// Damage of other checkpoints. It is harmless as long as one is intact.
     pub skipped: Vec<Damage>,
     /// The remaining records in order, including the `head` records of [`Store::prune`].

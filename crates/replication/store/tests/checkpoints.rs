@@ -1,6 +1,7 @@
 //! Checkpoints of a state that changes in part, over several restarts: which chunks
 //! are written, shared and repaired.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 
 use smr_store::{
@@ -76,7 +77,7 @@ fn damage(disk: &Memory, name: &str) {
 fn assert_is(found: &Found, disk: &Memory, at: usize, slot: u64, state: &State) {
     let kept = &found.checkpoints[at];
     assert_eq!((kept.slot, kept.header.as_slice()), (slot, &slot.to_le_bytes()[..]));
-    let read = kept.read(disk).unwrap();
+    let read = kept.read(disk, |_, bytes| bytes.to_vec()).unwrap();
     assert!(read.iter().eq(state.iter().map(|(_, bytes)| bytes)), "the state of slot {slot} is another one");
 }
 
@@ -206,11 +207,11 @@ impl Chunks for Urgent {
         self.0.name(index)
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
         self.0.bytes(index)
     }
 
-    fn is_sound(&self, _: usize) -> bool {
+    fn is_sound(&self, _: usize, _: &[u8]) -> bool {
         self.1.set(self.1.get().saturating_sub(1));
         true
     }
@@ -360,7 +361,7 @@ fn what_cannot_be_read_for_a_moment_is_not_lost() {
     Store::open(disk.clone(), config(), &OWNER).unwrap().0.prune(pruned, &[b"head"]).unwrap();
     for prefix in ["cp-", "ck-"] {
         disk.fails_to_read(Some(prefix));
-        let refused = Store::reopen(disk.clone(), config(), &OWNER).err().unwrap();
+        let refused = Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).err().unwrap();
         assert!(matches!(refused, OpenError::Store(StoreError::Io { .. })), "{refused}");
     }
     disk.fails_to_read(None);
@@ -370,7 +371,8 @@ fn what_cannot_be_read_for_a_moment_is_not_lost() {
 #[test]
 fn where_a_log_has_to_be_none_is_begun() {
     let disk = Memory::default();
-    let reopen = || Store::reopen(disk.clone(), config(), &OWNER).map(|(_, found)| found.checkpoints.len());
+    let reopen =
+        || Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).map(|(_, found)| found.checkpoints.len());
     assert!(matches!(reopen(), Err(OpenError::Damaged(_))));
     assert!(disk.0.borrow().is_empty());
     let (mut writer, _) = open(&disk);

@@ -49,7 +49,7 @@ fn an_erasure_rewrites_only_files_with_dead_chunks_and_few_at_a_time() {
     assert!(written.iter().all(|bytes| *bytes < 2 * FILE_BYTES), "{written:?}");
     assert_eq!(written.iter().sum::<u64>(), 2 * 5 * 9 * CHUNK_BYTES as u64);
 
-    let (mut store, _) = Store::reopen(disk.clone(), config(), &OWNER).unwrap();
+    let (mut store, _) = Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).unwrap();
     let mut writer = store.checkpoint_writer(disk);
     assert_eq!(writer.erase(3, store.erase(3).unwrap()).unwrap(), 0, "a restart does not repeat it");
     assert!(writer.erase(29, store.erase(29).unwrap()).unwrap() > 0);

@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
 use smr_admin::AnyRequest;
+use smr_node::store::paging::{self, Share};
+use smr_records::service::Home;
 use smr_text::layout::fitted;
 
 use super::{Verb, help, listed};
@@ -88,6 +90,12 @@ impl Arguments {
         // application in `try` may name such files.
         if !matches!(self.verb(), Some(Verb::Try(_) | Verb::TrialReplica(_))) {
             close_fds::set_fds_cloexec(crate::FIRST_OTHER_FILE, &[]);
+        }
+        // A backup may be larger than the memory. These verbs spill into the directory of their replica.
+        if !matches!(self.verb(), Some(Verb::Replica(_) | Verb::Rehearse(_) | Verb::Replay(_)))
+            && let Ok(home) = Home::from_env()
+        {
+            paging::install(home.path(), Share::Main, paging::exit_on_loss());
         }
         Ok(())
     }

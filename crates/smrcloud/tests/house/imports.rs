@@ -61,7 +61,8 @@ impl Imports {
     fn reachable<'a>(&'a self, start: &'a Name) -> BTreeSet<&'a Name> {
         let (mut found, mut open) = (BTreeSet::new(), vec![start]);
         while let Some(module) = open.pop() {
-            let imported = self.edges.keys().filter(|(from, _)| from == module).map(|(_, to)| to);
+            let later = self.edges.range((module.clone(), Name::new())..).map(|(edge, _)| edge);
+            let imported = later.take_while(|(from, _)| from == module).map(|(_, to)| to);
             open.extend(imported.filter(|to| found.insert(*to)));
         }
         found

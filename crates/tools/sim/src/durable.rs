@@ -1,5 +1,6 @@
 //! The disk of a simulated machine, with the store of production, and the effects that wait for a disk sync.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use smr_consensus::Written;
@@ -69,12 +70,16 @@ impl Chunks for State<'_> {
         self.chunk(index).digest().0
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
-        self.chunk(index).bytes()
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
+        self.chunk(index).bytes().to_vec().into()
     }
 
-    fn is_sound(&self, index: usize) -> bool {
-        self.chunk(index).is_sound()
+    fn size(&self, index: usize) -> usize {
+        self.chunk(index).size()
+    }
+
+    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
+        self.chunk(index).matches(bytes)
     }
 }
 
@@ -96,8 +101,10 @@ fn config(incarnation: u64) -> StoreConfig {
 }
 
 fn open(disk: SimDisk, incarnation: u64) -> Result<(Durable, smr_store::Found), OpenError> {
-    let opens = if incarnation == 1 { Store::open } else { Store::reopen };
-    let (store, found) = opens(disk.clone(), config(incarnation), &OWNER)?;
+    let (store, found) = match incarnation {
+        1 => Store::open(disk.clone(), config(incarnation), &OWNER)?,
+        _ => Store::reopen(disk.clone(), config(incarnation), &OWNER, |_, bytes| bytes.to_vec())?,
+    };
     let states = store.checkpoint_writer(disk.clone());
     let gate = Gate::default();
     let under_way = VecDeque::new();

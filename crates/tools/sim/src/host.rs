@@ -14,6 +14,7 @@ use smr_replica::{
     Event, Genesis, Incarnations, KnownReplicas, Reconfiguration, Replica, Scheduling, Secrets, Timer,
 };
 use smr_scheduler::Seeded;
+use smr_state::cache::{Cache, InMemory};
 use smr_state::{Chunk, Section};
 use smr_wire::client::FaultModel;
 use smr_wire::{ConfigurationNumber, Slot, Timestamp, View};
@@ -81,6 +82,8 @@ pub(crate) struct Machine {
     pub(crate) speed: u64,
     /// Whether a command never ends, so that the host reports nothing more.
     pub(crate) is_stuck: bool,
+    /// `None` if it has memory for all pages.
+    pub(crate) cache: Option<Arc<Cache>>,
 }
 
 /// A host that does not execute yet.
@@ -96,6 +99,12 @@ struct Reported {
     /// Each with the first command before it that has not ended in time.
     events: Vec<(HostEvent, Option<Stall>)>,
     stall: Option<Stall>,
+}
+
+/// One in four machines evicts pages, and half of those keep none. No result may depend on that.
+fn draw_cache(seed: u64) -> Option<Arc<Cache>> {
+    let bytes = [0, 4 << 10, 0, 32 << 10].get(usize::from(seed.to_le_bytes()[1] % 16))?;
+    Some(Cache::new(Arc::new(InMemory), *bytes))
 }
 
 fn new_host(
@@ -193,6 +202,7 @@ impl Machine {
             look_us: None,
             speed: 1 + seed % 3,
             is_stuck: false,
+            cache: draw_cache(seed),
         }
     }
 

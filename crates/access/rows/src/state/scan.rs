@@ -43,7 +43,7 @@ pub(super) fn scan<'a, E: From<StateError>>(
     for stripe in stripes {
         let mut pages = Pages::new(bisect(chunks, stripe.clone(), &keys.start)?..stripe.end, stripes.len());
         if let Some(first) = pages.next(chunks)? {
-            cursors.push(Box::new(Cursor { page: checked(first)?, index: 0, pages }));
+            cursors.push(Box::new(Cursor { page: checked(&first)?, index: 0, pages }));
         }
     }
     while let Some(mut least) = cursors.peek_mut() {
@@ -84,10 +84,10 @@ fn bisect(chunks: &mut Chunks<'_>, mut pages: Range<usize>, key: &[u8]) -> Resul
 }
 
 pub(super) fn page(chunks: &mut Chunks<'_>, number: usize) -> Result<CheckedPage, StateError> {
-    checked(chunks.read(number..number + 1, 1)?.swap_remove(0))
+    checked(&chunks.read(number..number + 1, 1)?[0])
 }
 
-pub(super) fn checked(chunk: Chunk) -> Result<CheckedPage, StateError> {
+pub(super) fn checked(chunk: &Chunk) -> Result<CheckedPage, StateError> {
     CheckedPage::new(chunk).ok_or(StateError::Unreadable("a chunk is no page"))
 }
 
@@ -109,7 +109,7 @@ impl Pages {
         if self.ahead.is_empty() && !self.unread.is_empty() {
             let mut bytes = 0;
             for chunk in chunks.read(self.unread.clone(), self.sections_max)? {
-                bytes += chunk.bytes().len();
+                bytes += chunk.size();
                 self.ahead.push_back(chunk);
                 if bytes >= self.bytes_max {
                     break;
@@ -144,7 +144,7 @@ impl Cursor {
             return Ok(true);
         }
         let Some(next) = self.pages.next(chunks)? else { return Ok(false) };
-        (self.page, self.index) = (checked(next)?, 0);
+        (self.page, self.index) = (checked(&next)?, 0);
         Ok(true)
     }
 }

@@ -46,7 +46,7 @@ impl Archive {
     pub fn program(&self, digest: &Digest) -> Result<Vec<u8>, Error> {
         let mut damage = Error::Missing(format!("{PROGRAMS}{digest}"));
         for copy in self.list(PROGRAMS, Program::parse)?.iter().rev().filter(|copy| copy.digest == *digest) {
-            match self.assemble(&copy.name(), &mut |_, _| {}) {
+            match self.assemble(&copy.name(), &mut |_, _| {}, Vec::from) {
                 Err(error) if error.is_damage() => damage = error,
                 read => return Ok(Vec::from_iter(read?.into_iter().flatten()).concat()),
             }

@@ -66,7 +66,10 @@ fn only_the_passphrase_opens_an_archive_and_a_deleted_key_returns() {
     assert!(matches!(Archive::open_or_create(store(&dir), "wrong"), Err(Error::Passphrase(_))));
     fs::remove_file(dir.path().join(KEY)).unwrap();
     let (base, _) = write(&archive, &state, ALL, 1);
-    assert_eq!(Archive::open(store(&dir), "right").unwrap().sections(&base, |_, _| {}).unwrap(), state);
+    assert_eq!(
+        Archive::open(store(&dir), "right").unwrap().sections(&base, |_, _| {}, Vec::from).unwrap(),
+        state
+    );
 }
 
 #[test]
@@ -76,7 +79,7 @@ fn a_base_uploads_little_more_than_its_changed_chunks() {
     state.iter_mut().for_each(|section| section[20][0] ^= 1);
     let (base, changed) = write(&archive, &state, ALL, 2);
     assert!((20..22).contains(&(changed * 1000 / whole)), "{changed} of {whole}");
-    assert!(archive.sections(&base, |_, _| {}).unwrap() == state);
+    assert!(archive.sections(&base, |_, _| {}, Vec::from).unwrap() == state);
 }
 
 #[test]
@@ -130,7 +133,7 @@ fn the_check_finds_each_changed_object_and_a_lost_pack() {
     let pack = names.last().unwrap();
     fs::remove_file(dir.path().join(pack)).unwrap();
     assert_eq!(damage(&archive), [Error::Missing(pack.clone()).to_string()]);
-    assert_eq!(archive.sections(&write(&archive, &state, ALL, 4).0, |_, _| {}).unwrap(), state);
+    assert_eq!(archive.sections(&write(&archive, &state, ALL, 4).0, |_, _| {}, Vec::from).unwrap(), state);
 }
 
 #[test]
@@ -195,7 +198,7 @@ proptest! {
         for (today, state) in (0..).zip(&states) {
             write(&archive, state, ALL, today);
             archive.expire(keep_days * DAY, at(today).time).unwrap();
-            let read = |base: Base| (base.point.slot.0, archive.sections(&base, |_, _| {}).unwrap());
+            let read = |base: Base| (base.point.slot.0, archive.sections(&base, |_, _| {}, Vec::from).unwrap());
             let kept = (0..=today).zip(states.clone()).filter(|(day, _)| day + keep_days >= today);
             prop_assert_eq!(Vec::from_iter(archive.bases().unwrap().into_iter().map(read)), Vec::from_iter(kept));
         }

@@ -129,14 +129,14 @@ impl BaseWriter {
     ///
     /// # Errors
     /// The store has failed. The section is not added then.
-    pub fn add_section<'a>(
+    pub fn add_section(
         &mut self,
         digest: Digest,
-        chunks: impl IntoIterator<Item = &'a [u8]>,
+        chunks: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<(), Error> {
         let mut runs = Vec::new();
         for chunk in chunks {
-            self.place(chunk)?.append_to(&mut runs);
+            self.place(chunk.as_ref())?.append_to(&mut runs);
         }
         self.manifest.sections.push((digest, runs));
         Ok(())

@@ -106,7 +106,7 @@ impl<'a> Writer<'a> {
 
     pub(super) fn section(&mut self, section: &Section) -> io::Result<()> {
         number(&mut self.file, u32::try_from(section.chunks().len()).expect("a section has few chunks"))?;
-        section.chunks().iter().try_for_each(|chunk| part(&mut self.file, chunk.bytes()))
+        section.chunks().iter().try_for_each(|chunk| part(&mut self.file, &chunk.bytes()))
     }
 
     /// Writes the program and the digest.
@@ -291,7 +291,7 @@ impl Backup {
 
     /// Of the application's state.
     pub fn state_bytes(&self) -> u64 {
-        self.application.iter().map(|chunk| chunk.bytes().len() as u64).sum()
+        self.application.iter().map(|chunk| chunk.size() as u64).sum()
     }
 
     pub fn record(&self) -> &Record {

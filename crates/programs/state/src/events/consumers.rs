@@ -13,6 +13,7 @@ use smr_wire::{Timestamp, encode};
 
 use super::log::{ASIDE, CONSUMER, Log, decode, key, within};
 use super::progress::Consumer;
+use crate::row::{Bytes, Row};
 
 impl Log<'_> {
     pub(super) fn consume(
@@ -91,7 +92,7 @@ impl Log<'_> {
     pub(crate) fn statuses(&self, stream: &str) -> Vec<ConsumerStatus> {
         let status = |(name, Consumer { acknowledged, until, aside, .. })| ConsumerStatus {
             stream: stream.to_owned(),
-            consumer: String::from_utf8_lossy(name).into_owned(),
+            consumer: name,
             acknowledged,
             behind: self.head.last.number.saturating_sub(acknowledged),
             waiting_since_ms: self.event(acknowledged + 1).map(|(_, record)| record.time.0),
@@ -101,8 +102,9 @@ impl Log<'_> {
         self.consumers().map(status).collect()
     }
 
-    pub(super) fn consumers(&self) -> impl Iterator<Item = (&[u8], Consumer)> {
-        self.entries(&key(CONSUMER, &[]), 2).map(|(key, value)| (&key[2..], decode(value)))
+    pub(super) fn consumers(&self) -> impl Iterator<Item = (String, Consumer)> {
+        let named = |row: Row| (String::from_utf8_lossy(&row.key()[2..]).into_owned(), decode(row.value));
+        self.entries(&key(CONSUMER, &[]), 2).map(named)
     }
 
     /// It begins with the oldest event. Its epochs count from the time, so that a worker of a deleted
@@ -155,9 +157,9 @@ impl Log<'_> {
         kind: u8,
         name: &str,
         numbers: RangeInclusive<u64>,
-    ) -> impl Iterator<Item = (u64, &[u8])> {
+    ) -> impl Iterator<Item = (u64, Bytes)> {
         self.entries(&numbered_key(kind, name, *numbers.start()), name.len() + 3)
-            .filter_map(|(key, value)| Some((u64::from_be_bytes(*key.last_chunk()?), value)))
+            .filter_map(|row| Some((u64::from_be_bytes(*row.key().last_chunk()?), row.value)))
             .take_while(move |(number, _)| numbers.contains(number))
     }
 

@@ -104,7 +104,7 @@ impl Log<'_> {
     /// A lease or pause from before the wrong time may end early, which the epochs make harmless.
     pub(crate) fn set_leases_back(&mut self, by_ms: u64) {
         let earlier = |time: Timestamp| Timestamp(time.0.saturating_sub(by_ms));
-        let named = self.consumers().map(|(name, it)| (String::from_utf8_lossy(name).into_owned(), it));
+        let named = self.consumers();
         for (name, consumer) in Vec::from_iter(named) {
             self.store_consumer(&name, Consumer { until: earlier(consumer.until), ..consumer });
             let mut holder = self.holder(&name, consumer);

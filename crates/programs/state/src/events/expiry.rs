@@ -50,7 +50,7 @@ impl Log<'_> {
     fn consumers_that_lose_events(&self) -> Vec<String> {
         let consumers =
             self.consumers().filter(|_| self.options.drops_unacknowledged || !self.options.is_readable);
-        consumers.map(|(name, _)| String::from_utf8_lossy(name).into_owned()).collect()
+        consumers.map(|(name, _)| name).collect()
     }
 
     fn expiry_of(&self, appended: Timestamp) -> Option<Timestamp> {

@@ -19,6 +19,7 @@ use smr_wire::stream::{Appended, Cursor, Page, Record, SetAside, Start, StreamEr
 
 use super::StreamOptions;
 use super::progress::{Consumer, Delivery, Holder};
+use crate::row::Row;
 use crate::tree::Tree;
 
 /// No text begins with it, so tools recognise the entries of a stream without its program.
@@ -71,14 +72,13 @@ impl<'a> Log<'a> {
     pub(super) fn status(&self, stream: &str, wanted: Option<u64>) -> StreamStatus {
         let bytes_max = self.options.bytes_max;
         let last = || self.event(self.head.last.number).map_or(0, |(_, record)| size(&record).min(bytes_max));
-        let consumers =
-            Vec::from_iter(self.consumers().map(|(name, it)| (String::from_utf8_lossy(name), it)));
+        let consumers = Vec::from_iter(self.consumers());
         StreamStatus {
             stream: stream.to_owned(),
             bytes: self.head.bytes,
             bytes_max,
             full: self.room_for(wanted.unwrap_or_else(last).min(bytes_max)).is_none(),
-            slowest: consumers.iter().min_by_key(|(_, it)| it.acknowledged).map(|(name, _)| name.to_string()),
+            slowest: consumers.iter().min_by_key(|(_, it)| it.acknowledged).map(|(name, _)| name.clone()),
             deliveries: consumers.iter().map(|(name, it)| self.delivery_status(name, *it)).collect(),
         }
     }
@@ -183,7 +183,7 @@ impl<'a> Log<'a> {
     }
 
     pub(super) fn event(&self, number: u64) -> Option<(Cursor, Record)> {
-        Some(event(number, self.tree.get(&event_key(number))?))
+        Some(event(number, &self.tree.get(&event_key(number))?))
     }
 
     /// The entries from the key `start` on that share its first `shared` bytes.
@@ -191,15 +191,15 @@ impl<'a> Log<'a> {
         &'b self,
         start: &[u8],
         shared: usize,
-    ) -> impl Iterator<Item = (&'b [u8], &'b [u8])> + use<'a, 'b> {
+    ) -> impl Iterator<Item = Row> + use<'a, 'b> {
         let prefix = start[..shared].to_vec();
-        self.tree.from(Bound::Included(start)).take_while(move |(key, _)| key.starts_with(&prefix))
+        self.tree.from(Bound::Included(start)).take_while(move |row| row.key().starts_with(&prefix))
     }
 
     pub(super) fn events_after(&self, number: u64) -> impl Iterator<Item = (Cursor, Record)> {
         (number + 1..)
             .zip(self.entries(&event_key(number + 1), 2))
-            .map(|(number, (_, value))| event(number, value))
+            .map(|(number, row)| event(number, row.value()))
     }
 
     fn add(&mut self, record: &Record) {
@@ -254,8 +254,9 @@ fn size(record: &Record) -> u64 {
     EVENT_BYTES + record.value.as_ref().map_or(0, Vec::len) as u64
 }
 
-pub(super) fn decode<T: BorshDeserialize>(bytes: &[u8]) -> T {
-    borsh::from_slice(bytes).expect("the entries of a stream were encoded here, or checked by `fits`")
+pub(super) fn decode<T: BorshDeserialize>(bytes: impl AsRef<[u8]>) -> T {
+    borsh::from_slice(bytes.as_ref())
+        .expect("the entries of a stream were encoded here, or checked by `fits`")
 }
 
 pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {

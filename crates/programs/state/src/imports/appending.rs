@@ -16,8 +16,8 @@ impl<'a> Hidden<'a> {
             (live, self, Side::Live)
         };
         let (mut count, mut first) = (0, Vec::new());
-        for (key, value) in added.rows.iter().flat_map(|tree| tree.from(Bound::Unbounded)) {
-            if let Err(conflict) = all.join(key, value, side) {
+        for row in added.rows.iter().flat_map(|tree| tree.from(Bound::Unbounded)) {
+            if let Err(conflict) = all.join(row.key(), row.value(), side) {
                 count += 1;
                 first.extend((first.len() < PAGE_MAX).then_some(conflict));
             }
@@ -34,7 +34,7 @@ impl<'a> Hidden<'a> {
         if let Some(existing) = rows.get(key) {
             let reason = "the table has another row with this key";
             let conflict = || Conflict { key: key_digest(key), reason: reason.into() };
-            return if existing == value { Ok(()) } else { Err(conflict()) };
+            return if *existing == *value { Ok(()) } else { Err(conflict()) };
         }
         for (index, trees) in &mut self.indexes {
             if let Err(why) = index.add(&mut trees[0], key, value) {

@@ -49,6 +49,6 @@ impl Imports<'_> {
     /// Zero also if the replicas differed on it.
     fn number(&self, name: &str) -> u64 {
         let stripe = self.state.tables[name].of(&[]);
-        stripe.tree.unordered(|tree| borsh::from_slice(tree.get(&[])?).ok()).unwrap_or(0)
+        stripe.tree.unordered(|tree| borsh::from_slice(&tree.get(&[])?).ok()).unwrap_or(0)
     }
 }

@@ -1,6 +1,5 @@
 //! Fills a hidden table and its indexes, and swaps them in by reference.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use smr_crypto::Digest;
@@ -12,7 +11,7 @@ use crate::import::{Existing, Id, Problem, Progress, Refusal, Row, key_digest};
 use crate::index_definition::is_index;
 use crate::key_range::Interval;
 use crate::stored::has_entries;
-use crate::stripes::{DIFFERS, Indexed, KEY_BYTES_MAX, Stripes, split};
+use crate::stripes::{DIFFERS, Indexed, KEY_BYTES_MAX, Stripes, rows_with, split};
 use crate::tree::Tree;
 use crate::value::{TOO_LONG, fits};
 
@@ -162,7 +161,7 @@ impl Hidden<'_> {
 pub(super) fn rival(index: &Indexed, entries: &Tree, key: &[u8], value: &[u8]) -> Option<Digest> {
     let entry = index.entry(key, Some(value)).ok()??;
     let (fields, _) = split(&entry.key, &entry.value);
-    entries.from(Bound::Included(fields)).next()?.0.strip_prefix(fields).map(key_digest)
+    rows_with(entries, fields).next().map(|key| key_digest(&key))
 }
 
 /// A plain clone of a tree would report its writes to the gauge and the journal of its stripe.

@@ -8,6 +8,7 @@ use super::layout::{Change, Layout};
 use crate::changed_rows::changed_rows;
 use crate::index_definition::IndexError;
 use crate::migration_report::counted;
+use crate::row::Row;
 use crate::shown::shown;
 use crate::stripes::{Indexed, exclusive_fields, rows_with};
 use crate::tree::Tree;
@@ -54,8 +55,10 @@ impl Build {
             return Ok(());
         }
         let groups = self.duplicates.iter().map(|fields| rows_with(&self.entries, fields));
-        let pairs =
-            groups.clone().take(NAMED_MAX).map(|keys| Vec::from_iter(keys.take(2).map(shown)).join(" and "));
+        let pairs = groups
+            .clone()
+            .take(NAMED_MAX)
+            .map(|keys| Vec::from_iter(keys.take(2).map(|key| shown(&key))).join(" and "));
         Err(format!(
             "{} is unique, but {} rows have the values of another one, such as the keys {}; {ADVICE}",
             index.definition,
@@ -67,8 +70,9 @@ impl Build {
     /// The changes of entries since the last pass, sorted.
     fn changes(&mut self, index: &Indexed, rows: &[Tree]) -> Vec<Change> {
         let (before, mut changes) = (std::mem::replace(&mut self.rows, rows.to_vec()), Vec::new());
-        for (key, values) in changed_rows([&before, rows]) {
-            let [old, new] = values.map(|value| index.entry(key, value));
+        for rows in changed_rows([&before, rows]) {
+            let key = rows.iter().flatten().next().expect("one copy has the row").key();
+            let [old, new] = rows.each_ref().map(|row| index.entry(key, row.as_ref().map(Row::value)));
             match &new {
                 Ok(_) => self.refused.remove(key),
                 Err(error) => self.refused.insert(key.to_vec(), error.clone()),
@@ -127,7 +131,9 @@ mod tests {
             assert!(CALLS.load(Relaxed) <= 2 * writes);
             assert!(unshared([pages(&before), pages(&later)])[1].len() <= 20 * writes);
             let first = fresh.pass(index, &rows);
-            assert!(pages(&later).iter().map(|it| it.bytes()).eq(pages(&first).iter().map(|it| it.bytes())));
+            assert!(
+                pages(&later).iter().map(|it| it.digest()).eq(pages(&first).iter().map(|it| it.digest()))
+            );
             assert_eq!((later.blocks(), &build.refused), (first.blocks(), &fresh.refused));
             assert_eq!(build.duplicates, fresh.duplicates);
             // Replicas of different releases must build the same blocks.
@@ -139,9 +145,10 @@ mod tests {
             }
 
             let all = rows.iter().flat_map(|tree| tree.from(Bound::Unbounded));
-            let keys =
-                BTreeSet::from_iter(all.filter_map(|(key, it)| Some(index.entry(key, Some(it)).ok()??.key)));
-            assert!(later.from(Bound::Unbounded).map(|(key, _)| key).eq(&keys));
+            let keys = BTreeSet::from_iter(
+                all.filter_map(|it| Some(index.entry(it.key(), Some(it.value())).ok()??.key)),
+            );
+            assert!(later.from(Bound::Unbounded).map(|row| row.key().to_vec()).eq(keys));
             let owned = Vec::from_iter(pages(&later).into_iter().cloned());
             let restored = index.entries.check(&owned, &[later.blocks()]).unwrap().remove(0);
             assert_eq!((restored.load(), restored.page_bytes()), (later.load(), later.page_bytes()));

@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
-use crate::page::{PAGE_BYTES_MAX, Page};
-use crate::tree::{BLOCK_PAGES_MAX, Load, Tree};
+use crate::frame::{Frame, PAGE_BYTES_MAX};
+use crate::load::Load;
+use crate::page::Page;
+use crate::tree::{BLOCK_PAGES_MAX, Tree};
 use crate::writes::hashed;
 
 /// Mean bytes of the keys in a segment. More makes fuller pages, but each change costs a pass more.
@@ -32,8 +34,12 @@ impl Layout {
     /// Applies changes of different keys, and returns the whole tree.
     pub(super) fn apply(&mut self, changes: &[Change]) -> Tree {
         let mut touched = around(&self.segments, changes.iter().map(|(key, _)| key));
-        let pages: Vec<_> =
-            touched.iter().filter_map(|it| self.segments.remove(it)).flat_map(|it| it.0).collect();
+        let pages: Vec<_> = touched
+            .iter()
+            .filter_map(|it| self.segments.remove(it))
+            .flat_map(|it| it.0)
+            .map(|page| page.peek())
+            .collect();
         for entries in merged(&pages, changes).chunk_by(|_, (next, _)| !begins(next, SEGMENT_BYTES)) {
             let first = Some(entries[0].0).filter(|key| begins(key, SEGMENT_BYTES)).unwrap_or_default();
             let load = entries.iter().map(|(key, value)| Load::of(key, Some(value))).sum();
@@ -76,7 +82,7 @@ fn around<'a, T>(parts: &BTreeMap<Vec<u8>, T>, keys: impl Iterator<Item = &'a Ve
 }
 
 /// The entries of ascending pages after the changes.
-fn merged<'a>(pages: &'a [Arc<Page>], changes: &'a [Change]) -> Vec<(&'a [u8], &'a [u8])> {
+fn merged<'a>(pages: &'a [Arc<Frame>], changes: &'a [Change]) -> Vec<(&'a [u8], &'a [u8])> {
     let new = changes.iter().map(|(key, value)| (&key[..], value.as_ref().map(|value| &value[..])));
     let old = pages.iter().flat_map(|page| page.rows()).map(|(key, value)| (key, Some(value)));
     let mut all: Vec<_> = new.chain(old).collect();

@@ -174,11 +174,11 @@ impl Stored {
 impl Indexed {
     fn gives(&self, rows: &[Tree], entries: &Tree, on_batch: &dyn Fn()) -> bool {
         let mut found = 0;
-        for (number, (key, value)) in rows.iter().flat_map(|tree| tree.from(Bound::Unbounded)).enumerate() {
+        for (number, row) in rows.iter().flat_map(|tree| tree.from(Bound::Unbounded)).enumerate() {
             if number.is_multiple_of(BATCH_ENTRIES_MAX) {
                 on_batch();
             }
-            match self.entry(key, Some(value)) {
+            match self.entry(row.key(), Some(row.value())) {
                 Ok(None) => {}
                 Ok(Some(entry)) if entries.get(&entry.key).is_some() => found += 1,
                 _ => return false,

@@ -81,6 +81,6 @@ pub(crate) fn exclusive_fields<'a>(key: &'a [u8], value: &[u8]) -> Option<&'a [u
 }
 
 /// The keys of the rows with these fields.
-pub(crate) fn rows_with<'a>(index: &'a Tree, fields: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-    index.from(Bound::Included(fields)).map_while(move |(key, _)| key.strip_prefix(fields))
+pub(crate) fn rows_with(index: &Tree, fields: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    index.from(Bound::Included(fields)).map_while(move |row| row.key().strip_prefix(fields).map(Vec::from))
 }

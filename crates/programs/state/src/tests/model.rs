@@ -4,7 +4,8 @@ use std::ops::Bound;
 use std::sync::atomic::Ordering;
 
 use super::*;
-use crate::page::PAGE_BYTES_MAX;
+use crate::frame::PAGE_BYTES_MAX;
+use crate::row::Row;
 use crate::tree::{BLOCK_PAGES_MAX, Tree};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -59,7 +60,11 @@ impl Pair {
             self.tree(|tree| {
                 let own: Vec<_> = tree.from(bound).take(count).collect();
                 let theirs = self.model.range::<[u8], _>((bound, Bound::Unbounded)).take(count);
-                assert!(own.into_iter().eq(theirs.map(|(key, value)| (key.as_slice(), value.as_slice()))));
+                assert!(
+                    own.iter()
+                        .map(Row::pair)
+                        .eq(theirs.map(|(key, value)| (key.as_slice(), value.as_slice())))
+                );
             });
         };
         from(Bound::Unbounded);
@@ -73,13 +78,13 @@ impl Pair {
         let bytes: usize = self.model.iter().map(|(key, value)| key.len() + value.len()).sum();
         assert_eq!(load.bytes, bytes as u64);
         for (key, value) in &self.model {
-            self.tree(|tree| assert_eq!(tree.get(key), Some(value.as_slice())));
+            self.tree(|tree| assert_eq!(tree.get(key).as_deref(), Some(value.as_slice())));
         }
         self.tree(|tree| {
             let pages = tree.shared_blocks().iter().flat_map(|block| block.pages().iter());
-            assert!(pages.into_iter().all(|page| page.is_well_formed()));
+            assert!(pages.into_iter().all(|page| page.peek().is_well_formed()));
             let pages = tree.shared_blocks().iter().flat_map(|block| block.pages().iter());
-            let bytes = pages.map(|page| page.bytes().len() as u64).sum();
+            let bytes = pages.map(|page| page.len() as u64).sum();
             assert_eq!((tree.page_bytes(), self.state.page_bytes()), (bytes, bytes));
             assert!(tree.blocks().iter().all(|pages| (1..=BLOCK_PAGES_MAX).contains(&(*pages as usize))));
         });
@@ -176,6 +181,22 @@ fn cuts_hold_their_moment(seed: u64) {
 #[test]
 fn each_cut_holds_its_moment_and_a_restored_table_continues_with_the_same_chunks() {
     (0..30).for_each(cuts_hold_their_moment);
+}
+
+#[test]
+fn the_chunks_do_not_depend_on_the_size_of_the_cache() {
+    let after_changes = |seed| {
+        let (mut pair, mut chance) = (Pair::new(), chance(seed));
+        (0..2000).for_each(|_| pair.change(&mut chance, 900));
+        pair.compare(&mut chance);
+        chunks(&pair.state)
+    };
+    for (seed, pages) in (0..).zip([0, 1, 3, 20]) {
+        let resident = after_changes(seed);
+        let _cache = cache::Cache::new(Arc::new(cache::InMemory), pages * PAGE_BYTES_MAX).enter();
+        assert_eq!(after_changes(seed), resident);
+        cuts_hold_their_moment(seed);
+    }
 }
 
 #[test]

@@ -20,6 +20,7 @@ use smr_wire::{ClientId, Timestamp, encode};
 
 use super::{CHECKED, KeyedTimer, TIMER_COMMAND_BYTES_MAX, TimerCursor, decode, time};
 use crate::call::verb_of;
+use crate::row::Bytes;
 use crate::timer::{Timer, TimerState};
 use crate::tree::Tree;
 
@@ -58,8 +59,8 @@ impl Held {
     /// Each entry of `tree` [`fits`].
     pub(super) fn of(tree: Tree) -> Held {
         let mut queues = BTreeMap::new();
-        for (key, value) in tree.from(Bound::Unbounded).take_while(|(key, _)| is_timer(key)) {
-            *queues.entry(queue_of(&split(key, value).expect(CHECKED).0)).or_default() += 1;
+        for row in tree.from(Bound::Unbounded).take_while(|row| is_timer(row.key())) {
+            *queues.entry(queue_of(&split(row.key(), row.value()).expect(CHECKED).0)).or_default() += 1;
         }
         Held { tree, queues: Arc::new(queues) }
     }
@@ -91,21 +92,23 @@ impl Held {
 
     pub(super) fn get(&self, queue: &[u8], key: &[u8]) -> Option<Timer> {
         let key = [queue, key].concat();
-        Some(self.whole(&key, self.tree.get(&key)?)?.timer)
+        Some(self.whole(&key, &self.tree.get(&key)?)?.timer)
     }
 
     /// The timers of a queue, sorted by time.
     pub fn queue(&self, queue: &[u8]) -> impl Iterator<Item = KeyedTimer> {
-        let own = self.tree.from(Bound::Included(queue)).take_while(move |(key, _)| key.starts_with(queue));
-        own.map(|(key, value)| self.whole(key, value).expect(CHECKED))
+        let own = self.tree.from(Bound::Included(queue)).take_while(move |row| row.key().starts_with(queue));
+        own.map(|row| self.whole(row.key(), row.value()).expect(CHECKED))
     }
 
     pub(super) fn scan<'a>(
         &'a self,
         first: &[u8],
     ) -> impl Iterator<Item = (TimerCursor, KeyedTimer)> + use<'a> {
-        let timers = self.tree.from(Bound::Included(first)).take_while(|(key, _)| is_timer(key));
-        timers.map(|(key, value)| (TimerCursor::Held(key.to_vec()), self.whole(key, value).expect(CHECKED)))
+        let timers = self.tree.from(Bound::Included(first)).take_while(|row| is_timer(row.key()));
+        timers.map(|row| {
+            (TimerCursor::Held(row.key().to_vec()), self.whole(row.key(), row.value()).expect(CHECKED))
+        })
     }
 
     pub fn parked(&self) -> impl Iterator<Item = KeyedTimer> {
@@ -118,8 +121,8 @@ impl Held {
 
     pub fn heads(&self) -> impl Iterator<Item = QueueHead> {
         self.queues.iter().filter_map(|(queue, &count)| {
-            let (key, value) = self.tree.from(Bound::Included(queue)).next()?;
-            let (state, key, value) = split(key, value)?;
+            let row = self.tree.from(Bound::Included(queue)).next()?;
+            let (state, key, value) = split(row.key(), row.value())?;
             let verb = verb_of(value.get(size_of::<ClientId>()..)?).into_owned();
             Some(QueueHead { queue: queue.clone(), count, due: time(key)?, verb, state })
         })
@@ -133,7 +136,7 @@ impl Held {
     /// How many timers of each verb may start in the next slot.
     #[inline]
     pub fn allowances(&self) -> BTreeMap<String, u32> {
-        self.tree.get(&[ALLOWANCES]).and_then(|bytes| borsh::from_slice(bytes).ok()).unwrap_or_default()
+        self.tree.get(&[ALLOWANCES]).and_then(|bytes| borsh::from_slice(&bytes).ok()).unwrap_or_default()
     }
 
     #[inline]
@@ -143,7 +146,7 @@ impl Held {
 
     /// The oldest sweep, with its number.
     pub fn first_sweep<S: BorshDeserialize>(&self) -> Option<(u64, S)> {
-        self.sweeps().find_map(|(number, bytes)| Some((number, borsh::from_slice(bytes).ok()?)))
+        self.sweeps().find_map(|(number, bytes)| Some((number, borsh::from_slice(&bytes).ok()?)))
     }
 
     pub fn push_sweep(&mut self, sweep: &impl BorshSerialize) {
@@ -154,9 +157,9 @@ impl Held {
         self.tree.store(&[&[SWEEP], &number.to_be_bytes()[..]].concat(), sweep.map(encode).as_deref());
     }
 
-    fn sweeps(&self) -> impl Iterator<Item = (u64, &[u8])> {
-        self.tree.from(Bound::Included(&[SWEEP])).filter_map(|(key, value)| {
-            Some((u64::from_be_bytes(key.strip_prefix(&[SWEEP])?.try_into().ok()?), value))
+    fn sweeps(&self) -> impl Iterator<Item = (u64, Bytes)> {
+        self.tree.from(Bound::Included(&[SWEEP])).filter_map(|row| {
+            Some((u64::from_be_bytes(row.key().strip_prefix(&[SWEEP])?.try_into().ok()?), row.value))
         })
     }
 
@@ -164,7 +167,7 @@ impl Held {
         let (state, key, value) = split(key, value)?;
         let mut timer = Timer { state, ..decode(key, value)? };
         if timer.command.len() == TIMER_COMMAND_BYTES_MAX {
-            timer.command.extend(piece_keys(key).map_while(|key| self.tree.get(&key)).flatten());
+            piece_keys(key).map_while(|key| self.tree.get(&key)).for_each(|it| timer.command.extend(&*it));
         }
         Some(KeyedTimer { key: key.to_vec(), timer })
     }

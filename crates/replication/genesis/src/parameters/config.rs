@@ -48,6 +48,9 @@ pub struct Config {
     /// Most bytes of the application's state, or 0 for no limit. While the last checkpoint has more, a
     /// command gets a certified refusal unless it only reads or frees space.
     pub state_bytes_max: u64,
+    /// Most bytes of the state's pages that a replica keeps in memory. It reads the others from its disk. 0
+    /// stands for up to a third of the memory that the replica can get.
+    pub cache_bytes: u64,
     /// Most bytes of a command. Larger ones get a certified refusal.
     pub command_bytes_max: u32,
     /// Most bytes of a reply. Larger ones become a certified fault.
@@ -129,6 +132,7 @@ impl Default for Config {
             image_pin_ms: 300_000,
             transfer_ms: 1000,
             state_bytes_max: 0,
+            cache_bytes: 0,
             command_bytes_max: COMMAND_BYTES_MAX,
             reply_bytes_max: REPLY_BYTES_MAX,
             request_bytes_max: 512 << 10,
@@ -203,6 +207,7 @@ impl Config {
         )?;
         within("command_bytes_max", self.command_bytes_max.into(), 1, self.request_bytes_max.into())?;
         within("state_bytes_max", self.state_bytes_max, 0, 1 << 50)?;
+        within("cache_bytes", self.cache_bytes, 0, 1 << 50)?;
         within("reply_bytes_max", self.reply_bytes_max.into(), 1, 16 << 20)?;
         within("sessions_max", self.sessions_max.into(), 1, 1 << 20)?;
         within("client_sessions_max", self.client_sessions_max.into(), 1, self.sessions_max.into())?;

@@ -43,6 +43,9 @@ pub const CERTIFIED_REPLIES: &str = "certified_replies";
 /// The agreed setting that limits the state; see `smr_replica::state_size`.
 pub const STATE_BYTES_MAX: &str = "state_bytes_max";
 
+/// The local setting that limits the pages in memory.
+pub const CACHE_BYTES: &str = "cache_bytes";
+
 /// The agreed setting under which slots need a confirmation.
 pub const CONFIRM: &str = "confirm";
 
@@ -176,6 +179,7 @@ settings! {
             new_view_ms
             slow_turn_ms;
         replica:
+            cache_bytes
             image_pin_ms
             transfer_ms
             // Sessions answer repeated commands without these blocks.

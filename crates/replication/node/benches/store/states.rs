@@ -1,6 +1,7 @@
 //! Measures a state of 1 GiB in chunks of 4 KiB: writing it as a whole, writing it with 1 % changed, and
 //! opening it. The comparison is a plain file of the same size.
 
+use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::path::Path;
@@ -137,12 +138,12 @@ impl Chunks for State {
         self.names[index]
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
-        &self.bytes[index * CHUNK_BYTES..][..CHUNK_BYTES]
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
+        self.bytes[index * CHUNK_BYTES..][..CHUNK_BYTES].into()
     }
 
-    fn is_sound(&self, index: usize) -> bool {
-        merkle::leaf(self.bytes(index)).0 == self.names[index]
+    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
+        merkle::leaf(bytes).0 == self.names[index]
     }
 }
 

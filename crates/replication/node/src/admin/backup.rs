@@ -151,7 +151,7 @@ fn parts(snapshot: &Snapshot, section: u32, chunk: u8) -> Vec<Part> {
     let rest = asked.chunks().iter().skip(chunk.into());
     let fits = |chunk: &&Chunk| {
         let is_first = room == CHUNKS_BYTES_MAX;
-        let left = room.checked_sub(chunk.bytes().len());
+        let left = room.checked_sub(chunk.size());
         room = left.unwrap_or_default();
         left.is_some() || is_first
     };
@@ -166,7 +166,7 @@ fn parts(snapshot: &Snapshot, section: u32, chunk: u8) -> Vec<Part> {
     };
     let mut parts = vec![part(section, chunk, asked, chunks)];
     for (number, next) in sections.take_while(|_| is_complete) {
-        let bytes = next.chunks().iter().map(|chunk| chunk.bytes().len()).sum();
+        let bytes = next.chunks().iter().map(Chunk::size).sum();
         let Some(left) = room.checked_sub(bytes) else { break };
         room = left;
         parts.push(part(number, 0, next, next.chunks().to_vec()));

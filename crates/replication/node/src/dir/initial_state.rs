@@ -31,9 +31,9 @@ pub(crate) fn write_chunks(path: &Path, chunks: &[Chunk]) -> Result<(), FileErro
         let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
         let mut file = BufWriter::new(file);
         for chunk in chunks {
-            let bytes = u32::try_from(chunk.bytes().len()).expect("a chunk is small");
+            let bytes = u32::try_from(chunk.size()).expect("a chunk is small");
             file.write_all(&bytes.to_le_bytes())?;
-            file.write_all(chunk.bytes())?;
+            file.write_all(&chunk.bytes())?;
         }
         file.into_inner()?.sync_all()
     };

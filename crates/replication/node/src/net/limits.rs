@@ -203,6 +203,7 @@ impl Limits {
     #[must_use]
     pub fn within(self, files: usize, members: usize) -> Limits {
         let left = files.saturating_sub(OTHER_FILES + FILES_PER_PEER * members);
+        let left = left - left.saturating_sub(FEW_FILES).min(PAGE_FILES);
         let wanted = self.others_max();
         if wanted <= left {
             return self;
@@ -244,6 +245,12 @@ impl Limits {
 
 /// Open files besides connections, with a reserve: log, store, trusted core, runtime.
 const OTHER_FILES: usize = 32;
+
+/// Chunk files and spill files, which stay open for a state that exceeds the cache.
+const PAGE_FILES: usize = 384;
+
+/// Connections get so many files before pages get any.
+const FEW_FILES: usize = 512;
 
 /// Links to a peer: the dialled one, the accepted one, and a previous one that the peer has already replaced.
 const FILES_PER_PEER: usize = 3;
@@ -292,7 +299,7 @@ mod tests {
         for (files, members) in [(96, 3), (96, 4), (256, 13), (1024, 4), (4096, 64)] {
             let limits = usual.clone().within(files, members);
             let taken = limits.accepted_max(members) + members + OTHER_FILES;
-            assert!(taken <= files, "{taken} of {files}");
+            assert!(taken + if files >= 1024 { PAGE_FILES } else { 0 } <= files, "{taken} of {files}");
             assert!(
                 limits.clients_max >= 16 && limits.clients_per_address_max < limits.clients_max,
                 "{limits:?}"

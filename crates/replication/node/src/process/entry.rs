@@ -33,6 +33,7 @@ use crate::process::comparison;
 use crate::process::core_dumps;
 use crate::process::exit_report::{self, ExitReport};
 use crate::process::log::{self, LOG_FILE};
+use crate::process::lost_page;
 use crate::process::preparer;
 use crate::process::rehearsal;
 use crate::process::replacement;
@@ -113,7 +114,7 @@ pub fn replica_with(
         warn!(%error, "continuing without metrics");
         MonitoringAddress::Off
     });
-    let options = NodeOptions { monitoring, ..options };
+    let options = NodeOptions { monitoring, on_lost_page: Some(lost_page::exit_replica), ..options };
     let (dir, listen) = (options.dir.clone(), options.listen.at);
     // The lock is held until the exit report is written.
     let (_lock, ended) = match running::begin(&dir) {

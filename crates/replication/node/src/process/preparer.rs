@@ -23,6 +23,7 @@ use crate::run::applications::Applications;
 use crate::run::next_program::NextProgram;
 use crate::run::parent_link;
 use crate::run::preparer_messages::{Hello, Pass, Reply, Turn};
+use crate::store::paging::{self, Share};
 
 /// Runs until the replica closes its socket.
 pub(super) fn run(applications: &Applications) -> ExitCode {
@@ -36,6 +37,7 @@ fn serve(applications: &Applications) -> io::Result<()> {
     let mut replica = BufReader::new(socket.try_clone()?);
     let Hello { dir, standby } = Hello::deserialize_reader(&mut replica)?;
     let (dir, (sender, passes)) = (Path::new(OsStr::from_bytes(&dir)), channel());
+    paging::install(dir, Share::Helper, paging::exit_on_loss());
     // A conversion that does not end must not outlive the replica.
     thread::spawn(move || {
         while Pass::deserialize_reader(&mut replica).is_ok_and(|pass| sender.send(pass).is_ok()) {}

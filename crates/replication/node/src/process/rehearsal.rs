@@ -42,6 +42,7 @@ pub use crate::dir::{PREPARED_FILE, REVERSED_FILE};
 use crate::process::core_dumps;
 use crate::process::serve::{GENESIS_FILE, NodeError, read_genesis};
 use crate::run::applications::Applications;
+use crate::store::paging::{self, Share};
 use crate::store::read_only::read_newest_state;
 use crate::store::recovery::DiskError;
 pub use findings::Findings;
@@ -88,7 +89,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// otherwise writes the reason to standard error.
 pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applications) -> ExitCode {
     if second::is_this() {
-        return second::serve(applications);
+        return second::serve(&arguments.into_iter().next().unwrap_or_default(), applications);
     }
     run_as(Runs::InThisProcess, arguments, |_| Ok(applications.clone()))
 }
@@ -117,6 +118,7 @@ fn run_as(
     // The memory contains the data of clients.
     let _ = core_dumps::forbid();
     spawn(exit_with_reader);
+    paging::install(Path::new(dir), Share::Helper, paging::exit_on_loss());
     // A panic of a timed command has no other effect that the host reports.
     panic::set_hook(Box::new(|panic| {
         let _ = ended(FAILED, &panic.to_string());

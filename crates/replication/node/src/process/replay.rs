@@ -50,6 +50,7 @@ use crate::process::replacement;
 use crate::process::serve::{GENESIS_FILE, read_genesis};
 use crate::run::applications::Applications;
 use crate::store::from_snapshot::{create, keep};
+use crate::store::paging::{self, Share};
 use crate::store::read_only::read_newest_state;
 use crate::store::recovery::{self, DiskError, Opened};
 
@@ -218,6 +219,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, applications: &Applica
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     // The memory contains the data of clients.
     let _ = core_dumps::forbid();
+    arguments.first().inspect(|dir| paging::install(Path::new(dir), Share::Main, paging::exit_on_loss()));
     let replayed = match &arguments[..] {
         [dir, form] if form == conversation::STREAM => stream::replay(Path::new(dir), applications),
         [dir, me, keys] => match me.to_str().and_then(|me| me.parse().ok()) {

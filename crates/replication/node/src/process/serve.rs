@@ -18,6 +18,7 @@ use std::time::Duration;
 use smr_os::files::{self, FileError, Secrecy};
 use smr_replica::genesis::BadGenesis;
 use smr_replica::programs::Right;
+use smr_replica::settings::CACHE_BYTES;
 use smr_replica::{CannotResume, FORMAT, Genesis, Incarnations, Member};
 use smr_transport::address::Advertised;
 use smr_wire::ReplicaId;
@@ -43,6 +44,7 @@ use crate::net::port;
 use crate::run::applications::Applications;
 use crate::run::node::{Disk, Node, Parts, StartError};
 use crate::store;
+use crate::store::paging::{self, OnLoss, Share};
 use crate::store::recovery::{self, DiskError};
 use crate::trusted::boots::{self, BOOTS_FILE, BadBoots};
 use crate::trusted::{Born, CoreError, CoreOptions};
@@ -73,6 +75,9 @@ pub struct NodeOptions {
     pub core: CoreOptions,
     /// Where the metrics of the replica are.
     pub monitoring: MonitoringAddress,
+    /// For a replica that has its process to itself: how it exits from its directory if it cannot read a
+    /// page. Without it, all pages stay in memory.
+    pub on_lost_page: Option<fn(&Path) -> OnLoss>,
     /// A fault for tests of the other replicas.
     #[cfg(feature = "misbehave")]
     pub misbehaviour: Option<crate::run::misbehave::Misbehaviour>,
@@ -90,6 +95,7 @@ impl NodeOptions {
             die_with_parent: false,
             core: CoreOptions::default(),
             monitoring: MonitoringAddress::default(),
+            on_lost_page: None,
             #[cfg(feature = "misbehave")]
             misbehaviour: None,
         }
@@ -142,6 +148,15 @@ pub async fn run(options: NodeOptions, applications: &Applications) -> Result<St
         }
         stopped = stop.stopped() => return Ok(stopped),
     };
+    // A service in memory has no checkpoint that would free its spill files.
+    if let Some(on_loss) = options.on_lost_page.filter(|_| genesis.durable) {
+        let setting = Local::read(&options.dir)?.settings.get(CACHE_BYTES).copied().unwrap_or_default();
+        paging::install(
+            &options.dir.join(store::STORE_DIR),
+            Share::of_setting(setting),
+            on_loss(&options.dir),
+        );
+    }
     let parts = provisioned.join(genesis, options.workers)?;
     #[cfg(feature = "misbehave")]
     let parts = Parts { misbehaviour: options.misbehaviour, ..parts };

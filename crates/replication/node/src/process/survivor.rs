@@ -69,8 +69,8 @@ impl Survivor {
     pub fn state(&self, slot: Slot) -> Result<(CheckpointCertificate, Snapshot), String> {
         let found = self.checkpoints.iter().find(|found| found.slot == slot.0);
         let found = found.ok_or_else(|| format!("there is no checkpoint after slot {slot}"))?;
-        let chunks = found.read(&self.files).map_err(|damage| damage.to_string())?;
-        let chunks = chunks.into_iter().map(Chunk::new).collect();
+        let chunks = found.read(&self.files, |_, bytes| Chunk::new(bytes.to_vec()));
+        let chunks = chunks.map_err(|damage| damage.to_string())?;
         Snapshot::of_kept(&found.header, chunks).map_err(|error| error.to_string())
     }
 }

@@ -6,6 +6,7 @@
 //!   timers, host, jobs -/                     \--- host, jobs, timers
 //! ```
 
+mod cache_limit;
 mod event_loop;
 mod execution;
 pub mod finished;
@@ -62,6 +63,9 @@ use execution::Execution;
 use jobs::Jobs;
 use provider_keys::KeyFetches;
 use timers::Timers;
+
+/// The files by which the next process blames a command or a read for the exit of this one.
+pub(crate) const BLAME_FILES: [&str; 2] = [watchdog::EXECUTING_FILE, readers::READING_FILE];
 
 /// A running replica. Dropping it ends the replica abruptly; [`Node::stop`] stops it in order.
 pub struct Node {
@@ -178,6 +182,7 @@ impl Node {
             timer_delay: TimerDelay::default(),
             execution_wait: ExecutionWait::default(),
             stalls: Stalls::default(),
+            cache_limit: cache_limit::CacheLimit::default(),
             replica,
             peers: Peers::dial(&runtime, identity.channel()),
             execution,

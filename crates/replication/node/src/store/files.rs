@@ -141,6 +141,11 @@ impl Files {
         self.wait.clone()
     }
 
+    /// The directory itself.
+    pub(crate) fn dir(&self) -> &Path {
+        &self.directory.path
+    }
+
     /// The parent directory.
     pub(crate) fn parent(&self) -> &Path {
         self.directory.path.parent().unwrap_or(Path::new("."))

@@ -1,5 +1,6 @@
 //! Passes records and snapshots to the writing threads, and reports their progress to the event loop.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,15 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Record, Written};
 use smr_replica::{Event, Snapshot};
-use smr_store::{ChunkName, Chunks, Store, StoreError};
+use smr_store::{ChunkName, Chunks, Placer, Store, StoreError};
 use smr_wire::Slot;
 use tokio::sync::watch;
 use tracing::warn;
 
 use super::files::Files;
-use super::leftovers;
 use super::recovery::note_older;
 use super::writer::{Report, Writer};
+use super::{leftovers, paging};
 use crate::alarm::{Alarm, Ended};
 use crate::dir::damages::Damages;
 use crate::metrics::waits::DiskWait;
@@ -26,6 +27,8 @@ use crate::net::inbox::Results;
 #[derive(Debug)]
 pub(crate) struct Keeper {
     writer: Writer,
+    /// That of the store.
+    dir: PathBuf,
     is_urgent: Arc<AtomicBool>,
     pub(crate) log_wait: DiskWait,
     pub(crate) checkpoint_wait: DiskWait,
@@ -60,8 +63,9 @@ impl Keeper {
             Report::Panicked(what) => alarm.raise(Ended::Panicked(what)),
         };
         let (log_wait, checkpoint_wait) = (store.disk().wait(), disk.wait());
+        let dir = disk.dir().to_owned();
         let writer = Writer::start(store, disk, Arc::new(on_report))?;
-        Ok(Keeper { writer, is_urgent: Arc::default(), log_wait, checkpoint_wait })
+        Ok(Keeper { writer, dir, is_urgent: Arc::default(), log_wait, checkpoint_wait })
     }
 
     /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
@@ -84,6 +88,7 @@ impl Keeper {
 
     pub(crate) fn keep(&self, certificate: &CheckpointCertificate, image: Arc<Snapshot>) {
         let state = State::new(certificate, image, self.is_urgent.clone());
+        let state = State { home: Some(self.dir.clone()), ..state };
         self.writer.keep(certificate.checkpoint.slot.0, state.image.header(certificate), Box::new(state));
     }
 
@@ -108,6 +113,8 @@ impl Keeper {
 pub(super) struct State {
     pub(super) image: Arc<Snapshot>,
     is_urgent: Arc<AtomicBool>,
+    /// The store, if this process reads its pages from there.
+    home: Option<PathBuf>,
 }
 
 impl State {
@@ -124,7 +131,7 @@ impl State {
             "the snapshot after slot {} is certified",
             checkpoint.slot
         );
-        State { image, is_urgent }
+        State { image, is_urgent, home: None }
     }
 }
 
@@ -137,12 +144,21 @@ impl Chunks for State {
         self.image.nth_chunk(index).digest().0
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
-        self.image.nth_chunk(index).bytes()
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
+        self.image.nth_chunk(index).bytes().to_vec().into()
     }
 
-    fn is_sound(&self, index: usize) -> bool {
-        self.image.nth_chunk(index).is_sound()
+    fn size(&self, index: usize) -> usize {
+        self.image.nth_chunk(index).size()
+    }
+
+    fn placer(&self) -> Option<Placer<'_>> {
+        let mut homes = paging::homes(self.home.as_ref()?)?;
+        Some(Box::new(move |index, place| homes.give(self.image.nth_chunk(index), place)))
+    }
+
+    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
+        self.image.nth_chunk(index).matches(bytes)
     }
 
     fn is_urgent(&self) -> bool {

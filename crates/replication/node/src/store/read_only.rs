@@ -5,12 +5,11 @@ use std::path::Path;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::Snapshot;
 use smr_replica::snapshot::NoState;
-use smr_state::Chunk;
 use smr_store::{StoreError, checkpoints};
 
-use super::STORE_DIR;
 use super::files::Files;
 use super::recovery::DiskError;
+use super::{STORE_DIR, paging};
 
 /// The replica deletes a checkpoint after it has written the next ones. So a later attempt finds one of
 /// those.
@@ -35,13 +34,13 @@ pub(crate) fn read_newest_state(dir: &Path) -> Result<Option<(CheckpointCertific
 fn read(files: &Files, dir: &Path) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
     let mut damaged = None;
     let intact = checkpoints(files.clone())?.into_iter().find_map(|found| {
-        let chunks = found.read(files).map_err(|damage| damaged = Some(damage)).ok()?;
+        let chunks = found.read(files, paging::loader(dir)).map_err(|damage| damaged = Some(damage)).ok()?;
         Some((found.header, chunks))
     });
     let Some((header, chunks)) = intact else {
         return damaged.map_or(Ok(None), |damage| Err(StoreError::Damaged(damage).into()));
     };
-    match Snapshot::of_kept(&header, chunks.into_iter().map(Chunk::new).collect()) {
+    match Snapshot::of_kept(&header, chunks) {
         Ok(state) => Ok(Some(state)),
         Err(NoState::Foreign(error)) => Err(DiskError::Foreign { dir: dir.to_owned(), error }),
         Err(NoState::Changed) => Err(DiskError::States(dir.to_owned())),

@@ -22,7 +22,7 @@ use tracing::{info, warn};
 
 use super::directory::{contents, remove};
 use super::files::Files;
-use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, put_aside};
+use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, paging, put_aside};
 use crate::dir::damages::Damages;
 
 /// Minimum size of a log segment in bytes. Each segment has room for at least two records of the maximum
@@ -194,7 +194,8 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
     }
     let incarnation = named.and_then(|bytes| bytes.try_into().ok()).map(PublicKey);
     let incarnation = incarnation.ok_or_else(|| DiskError::Nameless(dir.clone()))?;
-    let (mut store, found) = Store::reopen(files, config(genesis)?, &owner(genesis, me))?;
+    let (mut store, found) =
+        Store::reopen(files, config(genesis)?, &owner(genesis, me), paging::loader(&dir))?;
     if let Some(torn) = &found.torn {
         info!(%torn, "removed records that were not durable when this replica stopped");
     }
@@ -245,14 +246,15 @@ type State = (CheckpointCertificate, Snapshot);
 fn newest_state(
     store: &mut Store<Files>,
     found: &[FoundCheckpoint],
-    chunks: Vec<Vec<u8>>,
+    chunks: Vec<Chunk>,
     dir: &Path,
     genesis: &Genesis,
 ) -> Result<Option<State>, DiskError> {
     let (mut wrong, mut first) = (Vec::new(), Some(chunks));
     for checkpoint in found {
-        let chunks = match first.take().map_or_else(|| checkpoint.read(store.disk()), Ok) {
-            Ok(chunks) => chunks.into_iter().map(Chunk::new).collect(),
+        let chunks = match first.take().map_or_else(|| checkpoint.read(store.disk(), paging::loader(dir)), Ok)
+        {
+            Ok(chunks) => chunks,
             Err(damage) => {
                 note_older(store.disk().parent(), &damage);
                 store.reject(checkpoint.slot);
@@ -373,7 +375,8 @@ mod tests {
             let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
             let files = Files::open(&path).unwrap();
             let (store, _) =
-                Store::reopen(files, config(&genesis).unwrap(), &owner(&genesis, ReplicaId(1))).unwrap();
+                Store::reopen(files, config(&genesis).unwrap(), &owner(&genesis, ReplicaId(1)), |_, _| ())
+                    .unwrap();
             let mut states = store.checkpoint_writer(Files::clone(store.disk()));
             let chunks = vec![([slot.to_le_bytes()[0]; 32], written)];
             states.keep(slot, &image(written).header(&certificate), &chunks).unwrap();

@@ -567,7 +567,7 @@ impl Goal {
                 if found.chunks().iter().all(Chunk::is_sound) {
                     *part = Part::Whole(found.clone());
                     self.missing -= 1;
-                    return found.chunks().iter().map(|chunk| chunk.bytes().len()).sum();
+                    return found.chunks().iter().map(Chunk::size).sum();
                 }
                 let chunks: Vec<Option<Chunk>> = found.chunks().iter().cloned().map(Some).collect();
                 let leaves = found.chunks().iter().map(Chunk::digest).collect();
@@ -578,7 +578,7 @@ impl Goal {
                 *is_looked_at = true;
                 let mut bytes = 0;
                 for (index, chunk) in chunks.iter_mut().enumerate() {
-                    bytes += chunk.as_ref().map_or(0, |chunk| chunk.bytes().len());
+                    bytes += chunk.as_ref().map_or(0, Chunk::size);
                     if chunk.take_if(|chunk| !chunk.is_sound()).is_some() {
                         self.chunks_left.push_back(place(section, index));
                     }

@@ -11,7 +11,7 @@ use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::ChunkName;
+use super::{ChunkName, ChunkPlace};
 use crate::disk::Disk;
 use crate::error::{Damage, Fault, StoreError};
 use crate::names;
@@ -58,7 +58,7 @@ pub(super) struct IndexEntry {
 /// The place of a chunk in its file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Spot {
-    offset: u64,
+    pub(super) offset: u64,
     pub(super) bytes: u32,
     crc: u32,
 }
@@ -217,7 +217,7 @@ pub(super) fn read_chunks<D: Disk, T: Copy>(
     owner: [u8; 32],
     file: &FileRef,
     mut wanted: &[(usize, T)],
-    mut take: impl FnMut(T, &[u8]),
+    mut take: impl FnMut(T, ChunkPlace<'_>, &[u8]),
 ) -> Result<(), Damage> {
     let (name, entries) = (names::chunk_file(file.number), read_index(disk, owner, file)?);
     while let [(first, _), rest @ ..] = wanted {
@@ -228,7 +228,8 @@ pub(super) fn read_chunks<D: Disk, T: Copy>(
             let spot = &entries[*index].spot;
             let chunk = bytes.get(length(spot.offset - from)..length(spot.end() - from));
             let chunk = chunk.filter(|chunk| spot.is(file.number, *index, chunk));
-            take(*tag, chunk.ok_or_else(|| damaged_chunk(&name, *index, spot))?);
+            let place = ChunkPlace { file: &name, offset: spot.offset };
+            take(*tag, place, chunk.ok_or_else(|| damaged_chunk(&name, *index, spot))?);
         }
         wanted = &rest[more..];
     }

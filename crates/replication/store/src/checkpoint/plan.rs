@@ -5,8 +5,8 @@
 //!   files with few live chunks --> abandoned: their live chunks are written again
 //! ```
 //!
-//! Files are abandoned until the remaining ones are within [`dead_bytes_max`], and are not too many. The live
-//! chunks of an abandoned file are in the caller's memory, so nothing is read.
+//! Files are abandoned until the remaining ones are within [`dead_bytes_max`], and are not too many. The
+//! caller supplies the live chunks of an abandoned file again.
 //! An urgent checkpoint abandons only those that exceed [`URGENT_SLACK`] times that limit.
 
 use std::collections::BTreeSet;
@@ -37,8 +37,8 @@ pub(super) struct Plan {
     /// For each of them, whether it is abandoned unless the checkpoint becomes urgent.
     sparse: Vec<bool>,
     entries: Vec<Entry>,
-    /// A hash table over the entries of missing chunks, by name. Open
-    /// addressing, at most three quarters full.
+    /// A hash table over the entries by name, while chunks are missing. Open addressing, at most three
+    /// quarters full.
     slots: Vec<u32>,
     salt: u64,
     /// The entry of each chunk, in order.
@@ -127,8 +127,14 @@ impl Plan {
         missing: usize,
         bytes_max: usize,
     ) -> Result<(), StoreError> {
-        let known = self.entries.len();
-        self.slots = vec![NONE; (missing + missing / 3 + 1).next_power_of_two()];
+        // A split page moves all later ones, so most of the missing chunks may be in the base.
+        let count = before.len() + missing;
+        self.slots = vec![NONE; (count + count / 3 + 1).next_power_of_two()];
+        for entry in before.iter().flatten() {
+            if let Err(slot) = self.find(&self.entries[*entry as usize].name) {
+                self.slots[slot] = *entry;
+            }
+        }
         for index in 0..chunks.count() {
             if self.order[index] != NONE {
                 continue;
@@ -137,7 +143,7 @@ impl Plan {
             self.order[index] = match self.find(&name) {
                 Ok(entry) => entry,
                 Err(slot) => {
-                    let bytes = chunks.bytes(index).len();
+                    let bytes = chunks.size(index);
                     if bytes > bytes_max {
                         return Err(StoreError::TooLarge { what: "chunk", bytes, bytes_max });
                     }
@@ -146,18 +152,6 @@ impl Plan {
                     self.slots[slot]
                 }
             };
-        }
-        // The base is searched for the missing chunks, not the other way round: the few
-        // missing ones fit into a cache.
-        let mut found = vec![NONE; self.entries.len() - known];
-        for entry in before.iter().flatten() {
-            if let Ok(missing) = self.find(&self.entries[*entry as usize].name) {
-                found[missing as usize - known] = *entry;
-            }
-        }
-        for entry in self.order.iter_mut().filter(|entry| **entry as usize >= known) {
-            let found = found[*entry as usize - known];
-            *entry = if found == NONE { *entry } else { found };
         }
         self.slots = Vec::new();
         Ok(())
@@ -273,7 +267,7 @@ impl Plan {
         self.order.iter().map(|entry| &self.entries[*entry as usize]).map(|entry| (entry.file, entry.index))
     }
 
-    /// The entry of a missing chunk by name, or the free slot for it.
+    /// The entry of a chunk by name, or the free slot for it.
     fn find(&self, name: &ChunkName) -> Result<u32, usize> {
         let mut slot = self.slot_of(name);
         loop {

@@ -9,8 +9,8 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::Standing;
 use super::chunk_file::{self, FileRef};
+use super::{ChunkPlace, Placer, Standing};
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::{Damage, Fault, OpenError};
@@ -83,6 +83,11 @@ impl Table {
             borsh::to_writer(bytes, &body).expect("memory takes every byte");
         });
         bytes
+    }
+
+    pub(super) fn found(self, owner: [u8; 32]) -> FoundCheckpoint {
+        let Table { slot, header, files, places, .. } = self;
+        FoundCheckpoint { slot, header, owner, files, places }
     }
 
     fn add_part(&self, bytes: &mut Vec<u8>, number: u32, add: impl FnOnce(&mut Vec<u8>)) {
@@ -171,14 +176,24 @@ pub struct FoundCheckpoint {
 }
 
 impl FoundCheckpoint {
-    /// Reads and verifies all chunks, in one pass over each file. Returns them in the order of the state.
+    /// Reads and verifies all chunks, in one pass over each file. Returns what `load` makes of each, in the
+    /// order of the state.
     ///
     /// # Errors
     /// A file is damaged or cannot be read.
-    pub fn read<D: Disk>(&self, disk: &D) -> Result<Vec<Vec<u8>>, Damage> {
-        let mut chunks = vec![Vec::new(); self.places.len()];
-        self.visit(disk, |position, bytes| chunks[position] = bytes.to_vec())?;
-        Ok(chunks)
+    pub fn read<D: Disk, C>(
+        &self,
+        disk: &D,
+        mut load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+    ) -> Result<Vec<C>, Damage> {
+        let mut chunks = Vec::from_iter(self.places.iter().map(|_| None));
+        for (file, wanted) in self.by_file() {
+            let take = |position: usize, place: ChunkPlace<'_>, bytes: &[u8]| {
+                chunks[position] = Some(load(place, bytes));
+            };
+            chunk_file::read_chunks(disk, self.owner, file, &wanted, take)?;
+        }
+        Ok(chunks.into_iter().map(|chunk| chunk.expect("each is in a file")).collect())
     }
 
     /// As [`FoundCheckpoint::read`], but keeps no chunk in memory.
@@ -186,20 +201,28 @@ impl FoundCheckpoint {
     /// # Errors
     /// The same.
     pub fn verify<D: Disk>(&self, disk: &D) -> Result<(), Damage> {
-        self.visit(disk, |_, _| {})
+        self.read(disk, |_, _| ()).map(drop)
     }
 
-    /// Passes each chunk to `take`, with its position in the state.
-    fn visit<D: Disk>(&self, disk: &D, mut take: impl FnMut(usize, &[u8])) -> Result<(), Damage> {
+    /// Reads only the indexes. It leaves out a file whose index is damaged, which a later checkpoint finds.
+    pub(super) fn locate<D: Disk>(&self, disk: &D, mut placer: Placer<'_>) {
+        for (file, wanted) in self.by_file() {
+            let Ok(entries) = chunk_file::read_index(disk, self.owner, file) else { continue };
+            let file = &names::chunk_file(file.number);
+            for (index, position) in wanted {
+                placer(position, ChunkPlace { file, offset: entries[index].spot.offset });
+            }
+        }
+    }
+
+    /// For each file, its chunks in ascending order: the position in its index, and that in the state.
+    fn by_file(&self) -> impl Iterator<Item = (&FileRef, Vec<(usize, usize)>)> {
         let mut wanted = vec![Vec::new(); self.files.len()];
         for (position, place) in self.places.iter().enumerate() {
             wanted[place.file as usize].push((place.index as usize, position));
         }
-        for (file, mut wanted) in self.files.iter().zip(wanted) {
-            wanted.sort_unstable();
-            chunk_file::read_chunks(disk, self.owner, file, &wanted, &mut take)?;
-        }
-        Ok(())
+        wanted.iter_mut().for_each(|chunks| chunks.sort_unstable());
+        self.files.iter().zip(wanted)
     }
 
     /// The summary that a [`super::CheckpointWriter`] needs.
@@ -215,6 +238,5 @@ pub(crate) fn find<D: Disk>(
     owner: [u8; 32],
     slot: u64,
 ) -> Result<Result<FoundCheckpoint, Damage>, OpenError> {
-    let found = |Table { header, files, places, .. }| FoundCheckpoint { slot, header, owner, files, places };
-    Ok(Table::read(disk, config, owner, slot)?.map(found))
+    Ok(Table::read(disk, config, owner, slot)?.map(|table| table.found(owner)))
 }

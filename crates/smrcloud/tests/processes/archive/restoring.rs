@@ -19,7 +19,7 @@ const RESTORE: &str = "smrcloud restore ../store/ --passphrase-file ../passphras
 
 /// Whether a page of the application has this text.
 fn has(backup: &Backup, text: &str) -> bool {
-    backup.initial_state().chunks().iter().any(|chunk| String::from_utf8_lossy(chunk.bytes()).contains(text))
+    backup.initial_state().chunks().iter().any(|chunk| String::from_utf8_lossy(&chunk.bytes()).contains(text))
 }
 
 fn damage(object: &Path) {

@@ -120,7 +120,7 @@ async fn earlier_objects(archive: &Archive) -> Vec<String> {
 async fn assert_clean(archive: &Archive, earlier: &[String]) {
     let newest = || {
         let base = archive.bases().expect("a list").pop().expect("a base");
-        archive.sections(&base, |_, _| {}).expect("its chunks").concat().concat()
+        archive.sections(&base, |_, _| {}, Vec::from).expect("its chunks").concat().concat()
     };
     until("a new base", || has(&newest(), OTHER)).await;
     assert!(!has(&newest(), SECRET));

@@ -26,6 +26,8 @@ impl World {
                 Health::PausedUntil(_) | Health::Up => self.machines[machine].health = Health::Up,
             }
         }
+        let _cache =
+            sim_event.machine().and_then(|machine| Some(self.machines[machine].cache.as_ref()?.enter()));
         let (now_us, step) = (self.now_us, self.happened);
         self.trace.note(now_us, step, || Words::plain().sim_event(&sim_event));
         match sim_event {

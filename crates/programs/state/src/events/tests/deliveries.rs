@@ -65,7 +65,7 @@ fn aside(stream: &Shared) -> u32 {
 /// The names of all entries but the events.
 fn entries(stream: &Shared) -> Vec<String> {
     let all = stream.with(|log| {
-        Vec::from_iter(log.entries(&[], 0).map(|(key, value)| stream_entry(key, value).unwrap().0))
+        Vec::from_iter(log.entries(&[], 0).map(|row| stream_entry(row.key(), row.value()).unwrap().0))
     });
     all.into_iter().filter(|name| !name.starts_with("event")).collect()
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use smr_replica::vitals::{PausedVerb, RiskKind, TimerCounts, Vitals};
+use smr_state::cache;
 use smr_wire::delivery::StreamStatus;
 use smr_wire::stream::ConsumerStatus;
 use tokio::time::timeout;
@@ -146,6 +147,16 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
         .is(status.state_bytes.unwrap_or_default());
     page.gauge("smrcloud_state_limit_bytes", "The setting state_bytes_max; 0 without a limit.")
         .is(status.state_bytes_max().unwrap_or_default());
+    let cache = cache::current();
+    page.gauge("smrcloud_cache_bytes", "Memory of the state's pages; 0 for a service in memory.")
+        .is(cache.as_ref().map_or(0, |cache| cache.bytes()));
+    page.counter("smrcloud_cache_misses_total", "Pages that commands had to read from the disk.")
+        .is(cache.as_ref().map_or(0, |cache| cache.misses()));
+    page.counter(
+        "smrcloud_page_wait_seconds_total",
+        "Time in which a thread waited to read or spill a page.",
+    )
+    .is(cache.map_or(0.0, |cache| cache.waited().as_secs_f64()));
     if let Some(memory) = status.memory {
         page.gauge("smrcloud_memory_used_bytes", "Resident memory of the replica.").is(memory.used_bytes);
         page.gauge("smrcloud_memory_limit_bytes", "Most memory that the replica can get now.")

@@ -2,7 +2,6 @@
 //! or refused request runs as little as it did in the service. Its messages and records go nowhere.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -39,7 +38,6 @@ const ATTEMPTS: usize = 3;
 pub(super) struct Recording {
     pub(super) slot: Slot,
     pub(super) scheduling: Scheduling,
-    #[borsh(serialize_with = "write_state", deserialize_with = "read_state")]
     pub(super) state: Vec<Chunk>,
     /// The commands that wait in the state. It does not show their positions, so several commands of one slot
     /// have no text.
@@ -188,12 +186,4 @@ impl<'a> Recorder<'a> {
         let replica = replica.offline(Offline { last: never, void_from: never, accepts_changes: true });
         Ok((replica.running(Running { right: Right::All, ..Running::default() }), configuration.scheduling))
     }
-}
-
-fn write_state(chunks: &[Chunk], to: &mut impl Write) -> io::Result<()> {
-    chunks.iter().map(Chunk::bytes).collect::<Vec<&[u8]>>().serialize(to)
-}
-
-fn read_state(from: &mut impl Read) -> io::Result<Vec<Chunk>> {
-    Ok(Vec::<Vec<u8>>::deserialize_reader(from)?.into_iter().map(Chunk::new).collect())
 }

@@ -106,8 +106,8 @@ pub(super) fn containers(chunks: &[Chunk]) -> BTreeSet<String> {
 fn filled(chunks: &[Chunk]) -> Option<BTreeSet<String>> {
     let ((mut reader, pages), mut filled) = (PageReader::begin(chunks)?, BTreeSet::new());
     for page in pages {
-        let (name, mut entries) = reader.read(page)?;
-        filled.extend(entries.find(|(_, value)| !is_differing(value)).map(|_| name.to_owned()));
+        let (name, page) = reader.read(page)?;
+        filled.extend(page.entries().find(|(_, value)| !is_differing(value)).map(|_| name.to_owned()));
     }
     Some(filled)
 }

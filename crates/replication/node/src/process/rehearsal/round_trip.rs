@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use smr_state::outline::CheckedPage;
 use smr_state::{Chunk, PageReader, entry_name, is_differing, is_index};
 
 /// Encoded keys with their values, sorted.
@@ -11,11 +12,14 @@ type Rows<'a> = Vec<(&'a [u8], &'a [u8])>;
 
 /// For each collection with such values, their number and an example. Both are the chunks of an application.
 pub(super) fn lost_rows(stored: &[Chunk], returned: &[Chunk]) -> Vec<String> {
-    let returned = collections(returned);
-    let lost = |(name, rows): (String, Rows<'_>)| {
-        lost_in(&name, &rows, returned.get(&name).map(Vec::as_slice).unwrap_or_default())
+    let (mut stored, mut returned) = (collections(stored), collections(returned));
+    stored.retain(|name, pages| returned.get(name) != Some(pages));
+    let lost = |(name, stored): (String, Vec<&Chunk>)| {
+        let checked = |pages: Vec<&Chunk>| Vec::from_iter(pages.into_iter().filter_map(CheckedPage::new));
+        let [stored, returned] = [stored, returned.remove(&name).unwrap_or_default()].map(checked);
+        lost_in(&name, &rows(&stored), &rows(&returned))
     };
-    collections(stored).into_iter().filter_map(lost).collect()
+    stored.into_iter().filter_map(lost).collect()
 }
 
 fn lost_in(collection: &str, stored: &[(&[u8], &[u8])], returned: &[(&[u8], &[u8])]) -> Option<String> {
@@ -30,16 +34,22 @@ fn lost_in(collection: &str, stored: &[(&[u8], &[u8])], returned: &[(&[u8], &[u8
     })
 }
 
-fn collections(chunks: &[Chunk]) -> BTreeMap<String, Rows<'_>> {
-    let mut all = BTreeMap::<String, Rows<'_>>::new();
+fn collections(chunks: &[Chunk]) -> BTreeMap<String, Vec<&Chunk>> {
+    let mut all = BTreeMap::<String, Vec<&Chunk>>::new();
     let Some((mut reader, pages)) = PageReader::begin(chunks) else { return all };
     for page in pages {
-        if let Some((name, entries)) = reader.read(page).filter(|(name, _)| !is_index(name)) {
-            all.entry(name.to_owned()).or_default().extend(entries.filter(|(_, value)| !is_differing(value)));
+        if let Some((name, _)) = reader.read(page).filter(|(name, _)| !is_index(name)) {
+            all.entry(name.to_owned()).or_default().push(page);
         }
     }
-    all.values_mut().for_each(|rows| rows.sort_unstable());
     all
+}
+
+fn rows(pages: &[CheckedPage]) -> Rows<'_> {
+    let all = pages.iter().flat_map(CheckedPage::entries);
+    let mut rows = Vec::from_iter(all.filter(|(_, value)| !is_differing(value)));
+    rows.sort_unstable();
+    rows
 }
 
 fn has_returned(stored: &[u8], returned: &[u8]) -> bool {

@@ -1,7 +1,9 @@
 //! A further process of a Rust program, which only runs the migrations. It gets the copy from its parent,
 //! because the replica may have a later state on disk by then.
 
+use std::ffi::OsStr;
 use std::io::{BufReader, Read};
+use std::path::Path;
 use std::process::{ExitCode, exit};
 use std::{env, panic, thread};
 
@@ -15,6 +17,7 @@ use crate::dir::program;
 use crate::process::core_dumps;
 use crate::run::applications::Applications;
 use crate::run::parent_link;
+use crate::store::paging::{self, Share};
 
 /// Its last argument, after those of its parent.
 const FLAG: &str = "--only-migrate";
@@ -50,8 +53,9 @@ pub(super) fn is_this() -> bool {
     env::args_os().next_back().is_some_and(|last| last == FLAG)
 }
 
-pub(super) fn serve(applications: &Applications) -> ExitCode {
+pub(super) fn serve(dir: &OsStr, applications: &Applications) -> ExitCode {
     let _ = core_dumps::forbid();
+    paging::install(Path::new(dir), Share::Helper, paging::exit_on_loss());
     let serve = || {
         let socket = parent_link::to_parent()?;
         let mut parent = BufReader::new(socket.try_clone()?);

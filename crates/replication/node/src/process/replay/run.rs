@@ -121,16 +121,22 @@ impl<'a> Run<'a> {
     fn wait(&mut self, answered: Option<Slot>) -> Result<Event, Stall> {
         // An endless command can also hold up those of earlier slots, which share its process.
         let unanswered = answered.map_or(self.offline.void_from, Slot::next)..self.offline.void_from;
-        let (timeout, began, mut before) = (TIMEOUT.max(3 * self.look), Instant::now(), Vec::new());
-        let event = self.driver.wait(self.look, |host| {
+        let without_pages = || Instant::now() - smr_state::cache::excused();
+        let (timeout, began, mut before) = (TIMEOUT.max(3 * self.look), without_pages(), Vec::new());
+        let (look, mut looked) = (self.look, began);
+        let event = self.driver.wait(look, |host| {
+            let now = without_pages();
+            if now - looked < look {
+                return None;
+            }
             let computing = host.observe().computing();
             let endless =
                 computing.iter().filter(|it| unanswered.contains(&it.block) && before.contains(&it.place));
             if let Some(command) = endless.min() {
                 return Some(Stall::Endless(Endless { slot: command.block, verb: command.word.clone() }));
             }
-            before = computing.into_iter().map(|command| command.place).collect();
-            (began.elapsed() >= timeout).then_some(Stall::Timeout(timeout))
+            (before, looked) = (computing.into_iter().map(|command| command.place).collect(), now);
+            (now - began >= timeout).then_some(Stall::Timeout(timeout))
         })?;
         Ok(event_of(event))
     }

@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
+use super::cache_limit::CacheLimit;
 use super::execution::{Execution, HostWork};
 use super::finished;
 use super::jobs::Jobs;
@@ -79,6 +80,7 @@ pub(super) struct EventLoop {
     pub(super) timer_delay: TimerDelay,
     pub(super) execution_wait: ExecutionWait,
     pub(super) stalls: Stalls,
+    pub(super) cache_limit: CacheLimit,
     pub(super) peers: Peers,
     pub(super) execution: Execution,
     pub(super) readers: Readers,
@@ -215,6 +217,7 @@ impl EventLoop {
         while let Some(timer) = self.timers.due(now) {
             if timer == smr_replica::Timer::Repeat {
                 allocator::return_free_memory();
+                self.cache_limit.tick(self.replica.config(), now);
                 self.tail.expire(now);
                 self.replica.set_archived(self.tail.is_leased());
                 self.execution.tick_threads(now);

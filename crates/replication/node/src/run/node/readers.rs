@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use self::crash_mark::CrashMark;
+pub(super) use self::crash_mark::FILE as READING_FILE;
 use self::ended::Ended;
 use self::threads::Threads;
 use self::turns::Turns;

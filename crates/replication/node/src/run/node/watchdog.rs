@@ -2,10 +2,10 @@
 //! [`Event::Stuck`], and sets the time of a read. Built-in applications have no tentative slots.
 //!
 //! ```text
-//!   samples of the commands, less the time without a core --> Hang
-//!   the application's process has exited twice            --> Exit
-//!   the host cannot read the state after the slot         --> Exit
-//!   this replica has exited twice                         --> Exit, and the host does not get the slot
+//!   samples of the commands, less waits for cores and pages --> Hang
+//!   the application's process has exited twice              --> Exit
+//!   the host cannot read the state after the slot           --> Exit
+//!   this replica has exited twice                           --> Exit, and the host does not get the slot
 //! ```
 
 mod core_time;
@@ -24,6 +24,7 @@ use smr_replica::config::ENDLESS_MS;
 use smr_replica::confirmation::{Mistake, Observed, Suspect};
 use smr_replica::system::SystemState;
 use smr_replica::{Config, Event, Genesis};
+use smr_state::cache;
 use smr_wire::{ConfigurationNumber, Slot};
 use tokio::time::Instant;
 use tracing::warn;
@@ -31,11 +32,11 @@ use tracing::warn;
 use super::proc;
 use super::retired::Retired;
 use crate::runtime::Runtime;
-use core_time::CoreTime;
+use core_time::{CoreTime, Passed};
 use exits::Attempt;
 use hangs::{Hangs, Sample};
 use progress::Given;
-pub(super) use progress::Progress;
+pub(super) use progress::{FILE as EXECUTING_FILE, Progress};
 
 /// Time between two looks at the threads that execute commands.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -65,6 +66,8 @@ struct Watched {
     /// The processes with their descendants. Few slots last long enough to need them.
     family: Option<Vec<u32>>,
     looked: Instant,
+    /// See [`cache::excused`], at that time.
+    paging: Duration,
     time: CoreTime,
     hangs: Hangs,
 }
@@ -247,6 +250,7 @@ impl Watched {
             processes,
             family: None,
             looked: now,
+            paging: cache::excused(),
             time: CoreTime::default(),
             hangs: Hangs::default(),
         }
@@ -259,6 +263,8 @@ impl Watched {
             .get_or_insert_with(|| self.processes.iter().copied().flat_map(process::family).collect());
         let threads = family.iter().copied().flat_map(process::threads).chain(retired.current_workers());
         let times = threads.filter_map(|id| Some((id, proc::times(id)?))).collect();
-        self.time.step(times, now - std::mem::replace(&mut self.looked, now), commands).min(PASSED_MAX)
+        let (passed, paging) = (now - std::mem::replace(&mut self.looked, now), cache::excused());
+        let paging = paging.saturating_sub(std::mem::replace(&mut self.paging, paging));
+        self.time.step(times, Passed { all: passed, paging }, commands).min(PASSED_MAX)
     }
 }

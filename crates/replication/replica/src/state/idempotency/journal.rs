@@ -5,12 +5,12 @@
 //! encodes and hashes only the new keys.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io::{self, BufRead, Cursor, Read};
 use std::sync::{Arc, OnceLock};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
-use smr_state::{Chunk, Section};
+use smr_state::{Bytes, Chunk, Section};
 use smr_wire::client::CommandId;
 use smr_wire::idempotency::KEY_PURGED;
 use smr_wire::{Outcome, Refusal, Slot, Timestamp};
@@ -204,11 +204,13 @@ impl Segment {
 
     fn decode<T: BorshDeserialize>(&self, mut offset: usize) -> T {
         let mut chunks = &self.chunks[..];
-        while offset >= chunks[0].bytes().len() {
-            offset -= chunks[0].bytes().len();
+        while offset >= chunks[0].size() {
+            offset -= chunks[0].size();
             chunks = &chunks[1..];
         }
-        let mut reader = Reader { bytes: &chunks[0].bytes()[offset..], later: &chunks[1..] };
+        let mut bytes = Cursor::new(chunks[0].bytes());
+        bytes.set_position(offset as u64);
+        let mut reader = Reader { bytes, later: &chunks[1..] };
         T::deserialize_reader(&mut reader).expect("the segment was encoded or decoded here")
     }
 }
@@ -248,14 +250,14 @@ fn replace(segment: &mut Arc<Segment>, records: &[Record], index: Option<&mut In
 
 /// Reads across the borders of chunks.
 struct Reader<'a> {
-    bytes: &'a [u8],
+    bytes: Cursor<Bytes>,
     later: &'a [Chunk],
 }
 
 impl Read for Reader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let ([], [next, later @ ..]) = (self.bytes, self.later) {
-            (self.bytes, self.later) = (next.bytes(), later);
+        if let ([], [next, later @ ..]) = (self.bytes.fill_buf()?, self.later) {
+            (self.bytes, self.later) = (Cursor::new(next.bytes()), later);
         }
         self.bytes.read(buffer)
     }

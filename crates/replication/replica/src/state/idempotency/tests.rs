@@ -227,7 +227,7 @@ fn a_checkpoint_encodes_only_new_keys() {
     let after = bench.keys.clone().sections();
     let new =
         Section::flat(&after).into_iter().filter(|chunk| !before.iter().any(|earlier| earlier.is(chunk)));
-    assert!(new.map(|chunk| chunk.bytes().len()).sum::<usize>() < 256);
+    assert!(new.map(|chunk| chunk.size()).sum::<usize>() < 256);
     assert_eq!(after.len(), 4);
 }
 

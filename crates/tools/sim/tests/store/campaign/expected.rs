@@ -217,7 +217,8 @@ impl Expected {
         let mut slots = Vec::new();
         for checkpoint in &found.checkpoints {
             let slot = checkpoint.slot;
-            let chunks = checkpoint.read(disk).map_err(|damage| damage.to_string())?;
+            let chunks =
+                checkpoint.read(disk, |_, bytes| bytes.to_vec()).map_err(|damage| damage.to_string())?;
             if slots.is_empty() && chunks != found.chunks {
                 return Err(format!("the store opened with other chunks than those of slot {slot}"));
             }

@@ -11,6 +11,8 @@
 
 mod expected;
 
+use std::borrow::Cow;
+
 use smr_crypto::merkle;
 use smr_store::{
     CheckpointWriter, ChunkName, Chunks, Disk as _, Fault, Found, OpenError, Store, StoreConfig, StoreError,
@@ -582,13 +584,13 @@ impl Chunks for Memory<'_> {
         self.chunks[index].0
     }
 
-    fn bytes(&self, index: usize) -> &[u8] {
+    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
         let flipped = self.flipped.as_ref().filter(|(at, _)| *at == index);
-        flipped.map_or(self.chunks[index].1, |(_, bytes)| bytes)
+        flipped.map_or(self.chunks[index].1, |(_, bytes)| bytes).into()
     }
 
-    fn is_sound(&self, index: usize) -> bool {
-        merkle::leaf(self.bytes(index)).0 == self.name(index)
+    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
+        merkle::leaf(bytes).0 == self.name(index)
     }
 }
 

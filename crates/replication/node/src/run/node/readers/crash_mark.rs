@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// In the directory of a replica. It is never synced: its loss costs a further exit.
-const FILE: &str = "reading.bin";
+pub(in crate::run::node) const FILE: &str = "reading.bin";
 
 const ORDERED_FOR: Duration = Duration::from_secs(60);
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, setpriority_process};
 use smr_exec::host::snapshot_reads::{Abandoned, Read, ReadOutcome, run_here};
 use smr_replica::sessions::Key;
+use smr_state::cache;
 use tokio::time::Instant;
 
 use crate::run::node::proc;
@@ -44,6 +45,7 @@ struct Running {
     thread: thread::ThreadId,
     system_id: Option<Pid>,
     key: Key,
+    /// On a clock that stands still while the process waits for a page.
     since: Instant,
 }
 
@@ -71,7 +73,7 @@ impl Threads {
     /// Fails the reads that have run for `limit`. The waiting ones then return to their clients, since
     /// their verb may get into quarantine.
     pub(super) fn give_up(&mut self, now: Instant, limit: Duration) {
-        let mut queue = self.shared.queue();
+        let (mut queue, now) = (self.shared.queue(), now - cache::excused());
         let overdue = Vec::from_iter(queue.running.extract_if(.., |it| now >= it.since + limit));
         queue.endless += u32::try_from(overdue.len()).expect("there are fewer threads");
         let waiting = if overdue.is_empty() { VecDeque::new() } else { std::mem::take(&mut queue.waiting) };
@@ -109,7 +111,7 @@ impl Shared {
             let waited = self.has_work.wait_while(self.queue(), |it| it.waiting.is_empty() && !it.is_closed);
             let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
             let Some((key, read)) = queue.waiting.pop_front().filter(|_| !queue.is_closed) else { return };
-            queue.running.push(Running { thread, system_id, key, since: Instant::now() });
+            queue.running.push(Running { thread, system_id, key, since: Instant::now() - cache::excused() });
             if !queue.waiting.is_empty() {
                 self.has_work.notify_one();
             }

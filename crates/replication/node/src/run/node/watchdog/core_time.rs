@@ -15,12 +15,20 @@ pub(super) struct CoreTime {
     halted: Duration,
 }
 
+/// The time since the last step.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Passed {
+    pub(super) all: Duration,
+    /// The part in which the replica has waited for pages of its state.
+    pub(super) paging: Duration,
+}
+
 impl CoreTime {
     /// How much counts of the time that has `passed` since the last step, while so many `commands` compute.
     pub(super) fn step(
         &mut self,
         threads: BTreeMap<u32, ThreadTimes>,
-        passed: Duration,
+        Passed { all: passed, paging }: Passed,
         commands: usize,
     ) -> Duration {
         let Some(before) = self.last.replace(threads) else { return Duration::ZERO };
@@ -44,7 +52,7 @@ impl CoreTime {
             waits.into_iter().fold(each, Ord::max)
         };
         // Threads that take the cores from each other lose nothing together.
-        passed.saturating_sub(lost).max(all_ran.min(passed))
+        passed.saturating_sub(lost.max(paging)).max(all_ran.min(passed))
     }
 }
 
@@ -53,12 +61,17 @@ mod tests {
     use super::*;
 
     /// The seconds that count of 100, if each thread runs and waits for so many milliseconds of each.
-    fn counted(threads: u32, state: ThreadState, [ran, waited]: [u64; 2]) -> u64 {
+    fn counted(threads: u32, state: ThreadState, times: [u64; 2]) -> u64 {
+        counted_beside(Duration::ZERO, threads, state, times)
+    }
+
+    /// The same with such a wait for pages in each second.
+    fn counted_beside(paging: Duration, threads: u32, state: ThreadState, [ran, waited]: [u64; 2]) -> u64 {
         let mut time = CoreTime::default();
         let step = |second| {
             let [ran, waited] = [ran, waited].map(|ms| Duration::from_millis(ms * second));
             let all = (0..threads).map(|id| (id, ThreadTimes { state, ran, waited }));
-            time.step(all.collect(), Duration::from_secs(1), threads as usize)
+            time.step(all.collect(), Passed { all: Duration::from_secs(1), paging }, threads as usize)
         };
         (0..=100).map(step).sum::<Duration>().as_secs()
     }
@@ -70,6 +83,13 @@ mod tests {
         assert_eq!(counted(1, ThreadState::Runnable, [50, 950]), 5);
         assert_eq!(counted(1, ThreadState::Runnable, [50, 0]), 5, "throttled");
         assert_eq!(counted(0, ThreadState::Runnable, [0, 0]), 100, "a system without these figures");
+    }
+
+    #[test]
+    fn the_wait_for_pages_does_not_count_and_hides_no_command_that_spins() {
+        let paging = Duration::from_millis(900);
+        assert_eq!(counted_beside(paging, 1, ThreadState::Sleeping, [10, 0]), 10);
+        assert_eq!(counted_beside(paging, 1, ThreadState::Runnable, [1000, 0]), 100);
     }
 
     #[test]

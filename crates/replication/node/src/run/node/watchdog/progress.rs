@@ -18,7 +18,7 @@ use smr_wire::{ClientId, Slot};
 use super::exits::{Attempt, Exits};
 
 /// In the directory of a replica. It is never synced: its loss costs further exits, and no more.
-const FILE: &str = "executing.bin";
+pub(in crate::run::node) const FILE: &str = "executing.bin";
 
 const BYTES_MAX: usize = 1 << 12;
 
