@@ -62,7 +62,7 @@ def describe(folder: Path, version: Version, protocol: str, sections: str, *, is
 
 def describe_command(folder: Path, command: list[str], protocol: str, *, is_offered: bool = False) -> None:
     """An offer fuzzes each program, and chooses the distance of checkpoints and the cache itself."""
-    # The cache has room for about a tenth of the pages, so each step meets evicted ones.
+    # The cache has room for two full pages, so the steps meet evicted ones.
     own = "" if is_offered else '\ncheckpoint_slots = 16\ncache_bytes = "8 KiB"'
     settings = 'idempotency_ms = "7 d"\ncommand_ms = 1000' + own
     application, fuzz = f"command = {json.dumps(command)}", "required" if is_offered else "off"
