@@ -265,7 +265,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "the state of {{ $labels.service }} has reached 80 % of state_bytes_max"
+          summary: "the state of {{ $labels.service }} has reached 80 % of its limit"
           description: "Delete data, or raise the setting if the replicas have the memory."
 
       - alert: SmrcloudMemoryLow

@@ -212,7 +212,7 @@ impl Recovery<'_> {
         let header = header(self.archive, base)?;
         let progress = |done, of| (self.on_step)(Step::Fetching { base: base.point, done, of });
         let sections = self.archive.sections(base, progress, Chunk::new)?;
-        let state = state_of(sections);
+        let state = state_of(&sections);
         let state = state.ok_or_else(|| unusable("its sections are malformed"))?;
         let leaves = state.sections().iter().map(Section::digest).collect();
         verify_state(&header.contents, &header.genesis, &header.certificate, leaves).map_err(unusable)?;

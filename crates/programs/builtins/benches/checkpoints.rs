@@ -108,7 +108,7 @@ fn measure(service: &mut Service, keys: u64, strategy: Option<Strategy>, seed: u
     drop(cuts);
     let seen = begun.map(|begun| {
         let (ended, sections) = quiet.unwrap_or_else(|| made.recv().expect("the chunks are made"));
-        let chunks = sections.iter().map(|section| section.chunks().len()).sum();
+        let chunks = sections.iter().map(|section| section.count()).sum();
         let seen = Seen { begun, ended, still, chunks, changed: changed(last, &sections) };
         *last = sections;
         seen

@@ -66,7 +66,7 @@ fn table(count: u64) {
     let took = begin.elapsed();
     let begin = now();
     let sections = cut.sections().expect("memory is sound");
-    let chunks: usize = sections.iter().map(|section| section.chunks().len()).sum();
+    let chunks: usize = sections.iter().map(|section| section.count()).sum();
     println!(
         "  cut in {} us, {} chunks in {:.2} s, {} bytes more for each entry",
         took.as_micros(),

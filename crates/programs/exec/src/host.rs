@@ -308,9 +308,12 @@ impl<A: Application> Inner<A> {
                 let (chunks, waiting) = (chunks.to_vec(), kept.take_over(&self.timers));
                 return self.restore_and_migrate(Restoring { slot, restores, chunks, waiting }, before);
             }
-            Ok((kept, chunks)) => catch_unwind(AssertUnwindSafe(|| self.application.restore_chunks(chunks)))
-                .unwrap_or_else(|_| Err(RestoreError::new("the application panicked at it")))
-                .map(|()| kept.take_over(&self.timers)),
+            Ok((kept, chunks)) => {
+                self.application.state().inspect(|state| state.trust_unread(chunks));
+                catch_unwind(AssertUnwindSafe(|| self.application.restore_chunks(chunks)))
+                    .unwrap_or_else(|_| Err(RestoreError::new("the application panicked at it")))
+                    .map(|()| kept.take_over(&self.timers))
+            }
             Err(error) => Err(error),
         };
         let result = restored.as_ref().map(drop).map_err(Clone::clone);

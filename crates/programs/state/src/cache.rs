@@ -1,4 +1,5 @@
-//! The cache of pages. It bounds the memory of their bytes, whichever tree, snapshot or transfer has them.
+//! The cache of pages. It bounds the memory of their bytes and of their records in a block, whichever tree,
+//! snapshot or transfer has them.
 //!
 //! ```text
 //!   new or read --> clock: [page, page, ...] --over the limit--> read since its last turn: another round
@@ -17,6 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use std::{fmt, io};
 
+use smr_crypto::Digest;
+
 /// Most bytes that a thread evicts at once, so that a lower limit causes no long pause. It exceeds the
 /// longest page.
 const TRIM_BYTES_MAX: usize = 4 << 20;
@@ -33,7 +36,7 @@ pub struct Cache {
     bytes_max: AtomicUsize,
     bytes: AtomicUsize,
     misses: AtomicU64,
-    /// The resident pages, and some that no longer exist. The first one has the next turn.
+    /// The resident pages and blocks, and some that no longer exist. The first one has the next turn.
     clock: Mutex<VecDeque<Weak<dyn Resident>>>,
 }
 
@@ -62,6 +65,11 @@ pub trait PageFile: fmt::Debug + Send + Sync {
     /// That of the operating system.
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>>;
 
+    /// Another copy of a page of this file that is damaged. The caller verifies it.
+    fn other_copy(&self, _digest: Digest, _first_key: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Ends the process, because the page at `offset` is lost. A panic would become the fault of a command,
     /// and a client might believe it.
     fn abandon(&self, offset: u64, error: &io::Error) -> !;
@@ -76,7 +84,7 @@ pub struct Home {
     pub offset: u64,
 }
 
-/// A page, as the clock sees it.
+/// A page or a block, as the clock sees it.
 pub(super) trait Resident: Send + Sync {
     fn take_turn(&self, backing: &dyn Backing) -> Turn;
 }
@@ -153,7 +161,7 @@ impl Cache {
         Waiting(&*self.backing)
     }
 
-    /// Adds a page that has become resident. The caller holds the lock of no page.
+    /// Adds a page or block that has become resident. The caller holds the lock of none.
     pub(super) fn admit(&self, page: &Arc<impl Resident + 'static>) {
         let mut clock = self.clock();
         // A cache that evicts nothing would otherwise list all pages that it ever had.
@@ -166,7 +174,7 @@ impl Cache {
         self.trim();
     }
 
-    /// Evicts pages. The caller holds the lock of no page.
+    /// Evicts pages and blocks. The caller holds the lock of none.
     pub(super) fn trim(&self) {
         let goal = self.bytes_max().max(self.bytes().saturating_sub(TRIM_BYTES_MAX));
         if self.bytes() <= goal {
@@ -204,7 +212,7 @@ impl Drop for Entered {
     }
 }
 
-/// The bytes that a frame counts for in a cache, until it is dropped.
+/// The bytes that a frame or a record counts for in a cache, until it is dropped.
 #[derive(Debug, Default)]
 pub(super) struct Charge(Option<(Arc<Cache>, usize)>);
 

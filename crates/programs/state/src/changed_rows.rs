@@ -1,11 +1,11 @@
 //! Finds the rows that differ between two copies of a container. It reads no page that they share.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::batch::up_to_a_batch;
 use crate::index_definition::is_index;
+use crate::page::Page;
 use crate::row::Row;
 use crate::stored::Stored;
 use crate::tree::Tree;
@@ -36,12 +36,9 @@ impl Stored {
     }
 }
 
-fn in_stripe(trees: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow> {
-    let blocks = unshared(trees.map(|tree| tree.into_iter().flat_map(Tree::shared_blocks).collect()));
-    let pages =
-        unshared(blocks.map(|blocks| blocks.into_iter().flat_map(|block| block.pages().iter()).collect()));
-    let [mut old, mut new] =
-        pages.map(|pages| pages.into_iter().flat_map(|page| Row::all(page.peek())).peekable());
+fn in_stripe([old, new]: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow> {
+    let rows_of = |tree, other| unshared(tree, other).flat_map(|page| Row::all(page.peek())).peekable();
+    let (mut old, mut new) = (rows_of(old, new), rows_of(new, old));
     let rows = std::iter::from_fn(move || {
         let order = old.peek().zip(new.peek()).map_or(Ordering::Equal, |(old, new)| old.key().cmp(new.key()));
         let (old, new) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
@@ -50,11 +47,12 @@ fn in_stripe(trees: [Option<&Tree>; 2]) -> impl Iterator<Item = ChangedRow> {
     rows.filter(|[old, new]| old.as_ref().map(Row::value) != new.as_ref().map(Row::value))
 }
 
-/// Each list without the items that the other one has too.
-pub(super) fn unshared<T>(mut lists: [Vec<&Arc<T>>; 2]) -> [Vec<&Arc<T>>; 2] {
-    let addresses = lists.each_ref().map(|list| BTreeSet::from_iter(list.iter().copied().map(Arc::as_ptr)));
-    for (list, other) in lists.iter_mut().zip(addresses.iter().rev()) {
-        list.retain(|item| !other.contains(&Arc::as_ptr(item)));
-    }
-    lists
+/// The pages of `tree` that `other` does not have.
+pub(super) fn unshared<'a>(
+    tree: Option<&'a Tree>,
+    other: Option<&'a Tree>,
+) -> impl Iterator<Item = Arc<Page>> + use<'a> {
+    let blocks = tree.into_iter().flat_map(Tree::shared_blocks);
+    let blocks = blocks.filter(move |block| other.is_none_or(|other| !other.has_block(block)));
+    blocks.flat_map(|block| block.each_page()).filter(move |page| other.is_none_or(|it| !it.has_page(page)))
 }

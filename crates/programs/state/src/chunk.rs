@@ -6,9 +6,10 @@ use std::{fmt, io};
 use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::Digest;
 
-use crate::cache::Home;
+use crate::block::Block;
 use crate::frame::digest_of;
-use crate::page::Page;
+use crate::page::{Page, Stamp};
+use crate::pages::Pages;
 use crate::row::Bytes;
 
 /// Bytes of a chunk that is no page: part of an application's own snapshot, or of the host's state.
@@ -37,13 +38,20 @@ impl RestoreError {
 /// A chunk of a checkpoint: bytes and their digest ([`Digest::of_bulk`]). Clones are cheap. A chunk of a
 /// table shares the memory of its page until a command writes the page.
 #[derive(Clone)]
-pub struct Chunk(Arc<Page>);
+pub struct Chunk(Handle);
+
+#[derive(Clone)]
+enum Handle {
+    Page(Arc<Page>),
+    /// The page at this index, whose record need not be in memory.
+    In(Arc<Block>, u8),
+}
 
 impl Chunk {
     /// A chunk of these bytes, from a peer or a disk.
     #[must_use]
     pub fn new(bytes: Vec<u8>) -> Chunk {
-        Chunk(Page::of_bytes(bytes))
+        Chunk::of_page(Page::of_bytes(bytes))
     }
 
     /// Splits bytes into chunks of [`PIECE_BYTES`]; the last one may be shorter.
@@ -82,68 +90,101 @@ impl Chunk {
         usize::try_from(count).ok().filter(|count| *count > 0)
     }
 
-    pub(super) fn of_page(page: &Arc<Page>) -> Chunk {
-        Chunk(Arc::clone(page))
+    pub(super) fn of_page(page: Arc<Page>) -> Chunk {
+        Chunk(Handle::Page(page))
     }
 
-    pub(super) fn page(&self) -> &Arc<Page> {
-        &self.0
+    /// The pages of a block. It reads nothing.
+    pub(super) fn all_in(block: &Arc<Block>) -> impl Iterator<Item = Chunk> {
+        (0..=u8::MAX).take(block.count()).map(|index| Chunk(Handle::In(Arc::clone(block), index)))
+    }
+
+    /// A block of these chunks. If they are [all of one](Chunk::all_in), it is that one.
+    pub(super) fn block(chunks: &[Chunk]) -> Arc<Block> {
+        let new = || Block::new(Pages::new(chunks.iter().map(Chunk::page).collect()));
+        Chunk::whole_block(chunks).map_or_else(new, Arc::clone)
+    }
+
+    fn whole_block(chunks: &[Chunk]) -> Option<&Arc<Block>> {
+        let Handle::In(block, 0) = &chunks.first()?.0 else { return None };
+        (chunks.len() == block.count() && chunks.is_sorted_by(Chunk::precedes)).then_some(block)
+    }
+
+    /// Whether `next` is the next page of its block.
+    fn precedes(&self, next: &Chunk) -> bool {
+        matches!((&self.0, &next.0), (Handle::In(one, at), Handle::In(other, next))
+            if Arc::ptr_eq(one, other) && at + 1 == *next)
+    }
+
+    /// The blocks of which `chunks` have all pages.
+    pub(super) fn whole_blocks(chunks: &[Chunk]) -> impl Iterator<Item = &Arc<Block>> {
+        chunks.chunk_by(Chunk::precedes).filter_map(Chunk::whole_block)
+    }
+
+    /// Makes a restore check the sections that a start has left on disk, since another program may get them.
+    #[doc(hidden)]
+    pub fn distrust(chunks: &[Chunk]) {
+        Chunk::whole_blocks(chunks).for_each(|block| block.restamp_unread(Stamp::PLACED));
+    }
+
+    /// The sum of their [sizes](Chunk::size). It reads no list of a whole section.
+    #[must_use]
+    pub fn size_of_all(chunks: &[Chunk]) -> u64 {
+        let size = |run: &[Chunk]| match Chunk::whole_block(run) {
+            Some(block) => block.bytes(),
+            None => run.iter().map(|chunk| chunk.size() as u64).sum(),
+        };
+        chunks.chunk_by(Chunk::precedes).map(size).sum()
+    }
+
+    pub(super) fn page(&self) -> Arc<Page> {
+        match &self.0 {
+            Handle::Page(page) => Arc::clone(page),
+            Handle::In(block, index) => Arc::clone(block.pages().read(usize::from(*index))),
+        }
     }
 
     /// False if the bytes no longer match the computed digest, which means a memory error.
     #[must_use]
     pub fn is_sound(&self) -> bool {
-        self.0.is_sound()
+        self.page().is_sound()
     }
 
-    /// Whether `bytes` have its digest, so that they are a sound copy.
+    /// The digest that a chunk of these bytes has.
     #[must_use]
-    pub fn matches(&self, bytes: &[u8]) -> bool {
-        digest_of(bytes) == self.digest()
+    pub fn digest_of(bytes: &[u8]) -> Digest {
+        digest_of(bytes)
     }
 
     /// The bytes of the chunk. A replica may have to read them from its disk.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
-        Bytes::whole(self.0.peek())
+        Bytes::whole(self.page().peek())
     }
 
-    /// The number of its bytes. It reads nothing.
+    /// The number of its bytes.
     #[must_use]
     pub fn size(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Lets the cache evict it without a write, because `home` has its bytes.
-    #[doc(hidden)]
-    pub fn move_to(&self, home: Home) {
-        self.0.move_to(home);
-    }
-
-    /// Equal for two chunks of which one [is](Chunk::is) the other, while either exists.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn address(&self) -> usize {
-        Arc::as_ptr(&self.0).addr()
+        self.page().len()
     }
 
     /// The digest of the bytes. The first call computes it.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        self.0.digest()
+        self.page().digest()
     }
 
     /// For tests: a copy with one flipped bit and the digest of the original, as a memory error leaves it.
     /// `bit` counts modulo the length.
     #[must_use]
     pub fn flipped(&self, bit: usize) -> Chunk {
-        Chunk(self.0.flipped(bit))
+        Chunk::of_page(self.page().flipped(bit))
     }
 
     /// Whether both share their memory, so that the second one needs none of its own.
     #[must_use]
     pub fn is(&self, other: &Chunk) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(&self.page(), &other.page())
     }
 }
 

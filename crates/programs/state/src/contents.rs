@@ -58,7 +58,7 @@ impl PageReader {
             (head.name, head.blocks.iter().flatten().copied().map(u64::from).sum::<u64>())
         };
         let reader = PageReader { containers: heads.into_iter().map(counted).collect(), at: 0 };
-        Some((reader, &chunks[chunks.len() - pages.len()..]))
+        Some((reader, pages))
     }
 
     /// The names of all containers, also of empty ones.

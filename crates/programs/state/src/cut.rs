@@ -8,7 +8,7 @@
 //!
 //! A block of pages without a write since the previous snapshot keeps its section, and an unchanged page
 //! keeps its chunk and digest. To detect memory errors, each snapshot hashes a share of the unchanged pages
-//! again. Every page is hashed within [`SOUND_WITHIN_CUTS`] snapshots.
+//! again. Every page in memory is hashed within [`SOUND_WITHIN_CUTS`] snapshots.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -16,14 +16,14 @@ use std::sync::Arc;
 
 use smr_crypto::Digest;
 
+use crate::block::Block;
 use crate::chunk::Chunk;
 use crate::index_definition::shown_container;
 use crate::own_snapshot::OwnSnapshot;
-use crate::page::Page;
 use crate::section::Section;
 use crate::stored::{Stored, head};
 use crate::timer_pages::TimerPages;
-use crate::tree::{Block, Tree};
+use crate::tree::Tree;
 
 /// Number of snapshots within which each unchanged page is hashed again. A smaller number detects memory
 /// errors earlier, but makes each snapshot hash more unchanged pages.
@@ -164,7 +164,7 @@ impl Taken {
     #[must_use]
     pub fn state_bytes(&self) -> u64 {
         match self {
-            Taken::Whole(sections) => state_bytes(sections.iter().flat_map(Section::chunks)),
+            Taken::Whole(sections) => state_bytes(&Section::flat(sections)),
             Taken::Cut(cut) => {
                 cut.before.as_ref().map_or(0, |before| before.timers.page_bytes())
                     + match &*cut.parts {
@@ -191,10 +191,10 @@ impl Taken {
 }
 
 /// [`Taken::state_bytes`] of the snapshot with these chunks.
-pub fn state_bytes<'a>(chunks: impl IntoIterator<Item = &'a Chunk>) -> u64 {
-    let mut chunks = chunks.into_iter().peekable();
-    let of_host = chunks.peek().and_then(|first| first.header_pieces()).unwrap_or_default();
-    chunks.skip(of_host).map(|chunk| chunk.size() as u64).sum()
+#[must_use]
+pub fn state_bytes(chunks: &[Chunk]) -> u64 {
+    let of_host = chunks.first().and_then(Chunk::header_pieces).unwrap_or_default();
+    Chunk::size_of_all(chunks.get(of_host..).unwrap_or_default())
 }
 
 /// A snapshot that is being converted to sections.
@@ -236,23 +236,10 @@ impl Chunking {
 
 impl Cut {
     /// The section of a block; adds the hashed bytes to `bytes`. `None` if a memory error was found.
-    fn section(&self, block: &Block, bytes: &mut usize) -> Option<Section> {
-        let mut is_sound = |page: &Page| {
-            *bytes += page.len();
-            page.is_sound()
-        };
-        if let Some(section) = block.section.get() {
-            let mut turn = section.whose_turn(|first| self.checks(first));
-            return turn.all(|chunk| is_sound(chunk.page())).then(|| section.clone());
-        }
-        let known = |page: &&Arc<Page>| page.known_digest().is_some_and(|digest| self.checks(digest.0[0]));
-        if !block.pages().iter().filter(known).all(|page| is_sound(page)) {
-            return None;
-        }
-        let new = block.pages().iter().filter(|page| page.known_digest().is_none());
-        *bytes += new.map(|page| page.len()).sum::<usize>();
-        let section = Section::new(block.pages().iter().map(Chunk::of_page).collect());
-        Some(block.section.get_or_init(|| section).clone())
+    fn section(&self, block: &Arc<Block>, bytes: &mut usize) -> Option<Section> {
+        let pages = block.to_hash(|first| self.checks(first));
+        *bytes += pages.iter().map(|page| page.len()).sum::<usize>();
+        pages.iter().all(|page| page.is_sound()).then(|| Section::of_block(Arc::clone(block)))
     }
 
     fn name_of(&self, table: usize) -> String {

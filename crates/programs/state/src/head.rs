@@ -1,11 +1,8 @@
 //! The first chunks of a state, which list its tables and migrations.
 
-use std::sync::Arc;
-
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use crate::chunk::{Chunk, RestoreError};
-use crate::page::Page;
 
 /// The description of a table in a checkpoint.
 #[derive(BorshSerialize, BorshDeserialize)]
@@ -37,7 +34,7 @@ pub(super) fn read_head(chunks: &[Chunk]) -> Result<Head, RestoreError> {
 }
 
 /// The descriptions of the tables, and the pages of all tables.
-pub(super) fn read(chunks: &[Chunk]) -> Result<(Vec<TableHead>, Vec<Arc<Page>>), RestoreError> {
+pub(super) fn read(chunks: &[Chunk]) -> Result<(Vec<TableHead>, &[Chunk]), RestoreError> {
     let head = read_head(chunks)?;
-    Ok((head.tables, chunks[head.chunks..].iter().map(|chunk| Arc::clone(chunk.page())).collect()))
+    Ok((head.tables, &chunks[head.chunks..]))
 }

@@ -9,6 +9,7 @@
 //! hold the duplicates that exist within a command or a build.
 
 mod build;
+mod changes;
 mod layout;
 mod query;
 mod versions;

@@ -24,6 +24,7 @@
 //!   have the same pages, also after they have restored a checkpoint.
 
 mod batch;
+mod block;
 #[doc(hidden)]
 pub mod cache;
 pub mod call;
@@ -56,6 +57,8 @@ mod online;
 pub mod outline;
 mod own_snapshot;
 mod page;
+#[doc(hidden)]
+pub mod page_list;
 mod pages;
 mod paging;
 mod place;
@@ -68,6 +71,7 @@ mod scan;
 mod section;
 mod sequence;
 mod shown;
+mod spilled_list;
 mod stored;
 mod stream;
 mod stripes;
@@ -77,6 +81,7 @@ mod timer;
 mod timer_pages;
 mod transaction;
 mod tree;
+mod tree_check;
 mod value;
 mod versions;
 mod view;
@@ -277,6 +282,19 @@ impl State {
     pub fn restore(&self, chunks: &[Chunk]) -> Result<(), RestoreError> {
         self.check_record(chunks)?;
         self.take(Stored::read_as(chunks, &self.tables)?)
+    }
+
+    /// Lets the next restore trust the sections that a start has left on disk. This program has written them,
+    /// or [`Chunk::distrust`] was called.
+    #[doc(hidden)]
+    pub fn trust_unread(&self, chunks: &[Chunk]) {
+        if Chunk::whole_blocks(chunks).any(|block| block.has(page::Stamp::UNREAD))
+            && let Ok(stored) = Stored::read(chunks)
+        {
+            self.tables.values().for_each(|table| table.trust_unread(stored.trees(&table.name)));
+            // A later program may declare the others.
+            Chunk::distrust(chunks);
+        }
     }
 
     /// Empties a table of a built-in application, while no command runs.

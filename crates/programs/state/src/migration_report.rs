@@ -9,7 +9,6 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 use smr_crypto::Digest;
 
-use crate::chunk::Chunk;
 use crate::migration::{Change, Migration};
 use crate::row::Row;
 use crate::stored::Stored;
@@ -71,8 +70,7 @@ impl MigrationReport {
                 (MigrationKind::Convert, changes(collection), others.map(|name| changes(name).0).sum())
             }
         };
-        let blocks = after.tables.values().flatten().flat_map(Tree::shared_blocks);
-        let pages = blocks.flat_map(|block| block.pages().iter()).map(|page| Chunk::of_page(page).digest());
+        let pages = after.tables.values().flatten().flat_map(Tree::pages).map(|page| page.digest());
         MigrationReport {
             name: name.clone(),
             kind,

@@ -5,7 +5,7 @@
 //!                           \-> Home: its bytes in a file
 //! ```
 //!
-//! A page keeps its address when it is evicted. So trees and snapshots that share it still do.
+//! This record stays in memory for as long as a [block](crate::block) has its list there.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,9 +13,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use smr_crypto::Digest;
 
-use crate::cache::{self, Backing, Cache, Home, Resident, Turn};
+use crate::cache::{self, Backing, Cache, Charge, Home, Resident, Turn};
 use crate::frame::{Edit, Frame};
 use crate::load::Load;
+use crate::page_list::Listed;
 use crate::writes::hashed;
 
 #[derive(Debug)]
@@ -25,10 +26,12 @@ pub(super) struct Page {
     /// The [`Stamp`] of a check that the bytes are known to pass, or 0.
     stamp: AtomicU64,
     body: Mutex<Body>,
+    /// For this record. The frame has its own.
+    _charge: Charge,
 }
 
-// With the counts of its `Arc`, it fills a size class of the allocator. A large state has millions.
-const _: () = assert!(size_of::<Page>() <= 112);
+/// With the counts of its `Arc`.
+const RECORD_BYTES: usize = size_of::<(Page, [usize; 2])>();
 
 #[derive(Debug, Default)]
 struct Body {
@@ -39,17 +42,22 @@ struct Body {
     digest: Option<Digest>,
     /// The length and the [`Load`] of the frame, while there is none.
     len: u32,
-    entries: u16,
-    entry_bytes: u32,
+    load: Load,
     /// Whether it was read since the cache has last looked at it.
     is_used: bool,
 }
 
 /// One way to check a page, within this process. A restore skips the check of a page with its stamp.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Stamp(u64);
 
 impl Stamp {
+    /// Of the replica's own checkpoint. Its program has checked or written all entries before the restart.
+    pub(super) const UNREAD: Stamp = Stamp(2);
+
+    /// The same, but perhaps another program has.
+    pub(super) const PLACED: Stamp = Stamp(4);
+
     /// For entries that pass `fits`, in this stripe of so many. Functions with one address are equal.
     pub(super) fn of(fits: Fits, stripe: usize, stripes: usize) -> Stamp {
         let parts = [fits as usize, stripe, stripes];
@@ -80,9 +88,22 @@ impl Page {
     fn admitted(first_key: Box<[u8]>, mut frame: Frame, digest: Option<Digest>) -> Arc<Page> {
         let cache = cache::current().inspect(|cache| frame.charge = cache.charge(frame.size()));
         let body = Body { frame: Some(Arc::new(frame)), digest, is_used: true, ..Body::default() };
-        let page = Arc::new(Page { first_key, stamp: AtomicU64::new(0), body: Mutex::new(body) });
+        let page = Page::of_body(first_key, body, None, cache.as_ref());
         cache.inspect(|cache| cache.admit(&page));
         page
+    }
+
+    /// A page whose bytes are on disk.
+    pub(super) fn evicted(listed: Listed, stamp: Option<Stamp>, cache: Option<&Arc<Cache>>) -> Arc<Page> {
+        let Listed { digest, len, first_key, load, home } = listed;
+        let body = Body { home: Some(home), digest: Some(digest), len, load, ..Body::default() };
+        Page::of_body(first_key, body, stamp, cache)
+    }
+
+    fn of_body(key: Box<[u8]>, body: Body, stamp: Option<Stamp>, cache: Option<&Arc<Cache>>) -> Arc<Page> {
+        let charge = cache.map_or_else(Charge::default, |cache| cache.charge(RECORD_BYTES + key.len()));
+        let stamp = AtomicU64::new(stamp.map_or(0, |Stamp(stamp)| stamp));
+        Arc::new(Page { first_key: key, stamp, body: Mutex::new(body), _charge: charge })
     }
 
     pub(super) fn stamp(&self, Stamp(stamp): Stamp) {
@@ -102,11 +123,14 @@ impl Page {
         body.frame.as_ref().map_or(body.len as usize, |frame| frame.bytes().len())
     }
 
-    /// That of a well-formed page.
+    /// Zero for a chunk that is no page.
     pub(super) fn load(&self) -> Load {
-        let body = self.body();
-        let stored = Load { entries: body.entries.into(), bytes: body.entry_bytes.into() };
-        body.frame.as_deref().map_or(stored, Frame::load)
+        self.body().load()
+    }
+
+    /// Whether both have equal bytes. It reads neither from the disk.
+    pub(super) fn equals(&self, other: &Page) -> bool {
+        std::ptr::eq(self, other) || (self.len() == other.len() && self.digest() == other.digest())
     }
 
     pub(super) fn digest(&self) -> Digest {
@@ -144,7 +168,7 @@ impl Page {
         if let Some(frame) = &body.frame {
             return Arc::clone(frame);
         }
-        let mut frame = body.reader()();
+        let mut frame = body.reader()(&self.first_key);
         frame.charge = cache.charge(frame.size());
         let frame = Arc::new(frame);
         // A page that only one scan reads is the first to go.
@@ -163,7 +187,7 @@ impl Page {
         }
         let read = body.reader();
         drop(body);
-        Arc::new(read())
+        Arc::new(read(&self.first_key))
     }
 
     /// Edits a page whose bytes are `frame`, and returns its new length. A shared page is copied first.
@@ -200,6 +224,14 @@ impl Page {
         drop(body);
     }
 
+    /// Its entry in the list of a block that is evicted. It is spilled if it has no home.
+    pub(super) fn listed(&self, backing: &dyn Backing) -> Result<Listed, Turn> {
+        let mut body = self.body();
+        body.settle(backing)?;
+        let (home, digest) = body.home.clone().zip(body.digest).expect(EVICTED);
+        Ok(Listed { digest, len: body.len, first_key: self.first_key.clone(), load: body.load, home })
+    }
+
     /// For tests: a copy with one flipped bit and the digest of the original, as a memory error leaves it.
     /// `bit` counts modulo the length.
     pub(super) fn flipped(&self, bit: usize) -> Arc<Page> {
@@ -221,40 +253,56 @@ impl Resident for Page {
         if std::mem::take(&mut body.is_used) {
             return Turn::Stays;
         }
-        let Some(frame) = body.frame.clone() else { return Turn::Leaves };
-        if body.home.is_none() {
-            let digest = frame.digest();
-            // A damaged page stays in memory, where the next checkpoints find it.
-            if *body.digest.get_or_insert(digest) != digest {
-                return Turn::Leaves;
-            }
-            let Some(home) = backing.spill(frame.bytes()) else { return Turn::NoRoom };
-            body.home = Some(home);
-        }
-        let load = if frame.is_well_formed() { frame.load() } else { Load::default() };
-        body.len = u32::try_from(frame.bytes().len()).expect("a chunk is small");
-        body.entries = u16::try_from(load.entries).expect("their number has 16 bits");
-        body.entry_bytes = u32::try_from(load.bytes).expect("a chunk is small");
-        body.frame = None;
-        Turn::Leaves
+        body.settle(backing).map(|()| body.frame = None).err().unwrap_or(Turn::Leaves)
     }
 }
 
 impl Body {
+    /// Prepares the page for the loss of its frame. The error is the result of its turn otherwise.
+    fn settle(&mut self, backing: &dyn Backing) -> Result<(), Turn> {
+        let Some(frame) = &self.frame else { return Ok(()) };
+        if self.home.is_none() {
+            let digest = frame.digest();
+            // A damaged page stays in memory, where the next checkpoints find it.
+            if *self.digest.get_or_insert(digest) != digest {
+                return Err(Turn::Leaves);
+            }
+            self.home = Some(backing.spill(frame.bytes()).ok_or(Turn::NoRoom)?);
+        }
+        (self.len, self.load) = (u32::try_from(frame.bytes().len()).expect("a chunk is small"), self.load());
+        Ok(())
+    }
+
+    fn load(&self) -> Load {
+        let of_frame = |frame: &Frame| if frame.is_well_formed() { frame.load() } else { Load::default() };
+        self.frame.as_deref().map_or(self.load, of_frame)
+    }
+
     fn digest(&mut self) -> Digest {
         *self.digest.get_or_insert_with(|| self.frame.as_ref().expect(EVICTED).digest())
     }
 
-    /// Reads an evicted page, and checks its digest. It needs no lock.
-    fn reader(&self) -> impl FnOnce() -> Frame + use<> {
-        let (Home { file, offset }, digest) = self.home.clone().zip(self.digest).expect(EVICTED);
-        let len = self.len as usize;
-        move || match file.read(offset, len).map(Frame::of_bytes) {
-            Ok(frame) if frame.digest() == digest => frame,
-            Ok(_) => file.abandon(offset, &io::Error::other("it does not match its digest")),
-            Err(error) => file.abandon(offset, &error),
-        }
+    /// Reads an evicted page. It needs no lock.
+    fn reader(&self) -> impl FnOnce(&[u8]) -> Frame + use<> {
+        let ((home, digest), len) = (self.home.clone().zip(self.digest).expect(EVICTED), self.len as usize);
+        move |first_key| read_frame(&home, len, digest, first_key)
     }
+}
+
+/// Ends the process unless the bytes, or another copy of them, have this digest.
+pub(super) fn read_frame(
+    Home { file, offset }: &Home,
+    len: usize,
+    digest: Digest,
+    first_key: &[u8],
+) -> Frame {
+    let error = match file.read(*offset, len).map(Frame::of_bytes) {
+        Ok(frame) if frame.digest() == digest => return frame,
+        Ok(_) => io::Error::other("it does not match its digest"),
+        Err(error) => error,
+    };
+    let copy = file.other_copy(digest, first_key).map(Frame::of_bytes);
+    copy.filter(|copy| copy.digest() == digest).unwrap_or_else(|| file.abandon(*offset, &error))
 }
 
 const EVICTED: &str = "a page loses its frame only with a digest and a home";

@@ -22,6 +22,16 @@ impl Pages {
         self.0.items().len()
     }
 
+    /// Of all pages.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.iter().map(|page| page.len() as u64).sum()
+    }
+
+    /// The memory of the list, without that of its pages.
+    pub(crate) fn size(&self) -> usize {
+        size_of::<Pages>() + self.len() * size_of::<(Arc<Page>, u64)>()
+    }
+
     /// The index of the page that contains `key`, or would contain it.
     #[inline]
     pub(crate) fn find(&self, key: &[u8]) -> usize {

@@ -5,6 +5,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use crate::frame::Frame;
+use crate::load::Load;
 
 /// The bytes of a value or of a chunk.
 #[derive(Clone)]
@@ -16,6 +17,13 @@ pub struct Bytes {
 impl Bytes {
     pub(super) fn whole(frame: Arc<Frame>) -> Bytes {
         Bytes { range: 0..frame.bytes().len(), frame }
+    }
+
+    /// The first key and the load of their page. `None` for a chunk that is no page.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_page(&self) -> Option<(&[u8], Load)> {
+        self.frame.is_well_formed().then(|| (self.frame.first_key(), self.frame.load()))
     }
 }
 

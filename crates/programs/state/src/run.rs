@@ -94,7 +94,8 @@ impl<T: First> Run<T> {
         let (mut prefix, last) = (first(self.items.first()), first(self.items.last()));
         let common = prefix.iter().zip(&last).take_while(|(one, other)| one == other).count();
         prefix.truncate(common);
-        self.heads = self.items.iter().map(|item| head(&item.first_key()[common..])).collect();
+        // A section of chunks that are no pages is not sorted, and never searched.
+        self.heads = self.items.iter().map(|item| item.first_key().get(common..).map_or(0, head)).collect();
         self.prefix = prefix;
     }
 }

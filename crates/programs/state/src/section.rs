@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use smr_crypto::Digest;
 
+use crate::block::{self, Block};
 use crate::chunk::Chunk;
+use crate::page_list::{PageList, Summary};
 
 /// Maximum number of chunks in a section. Larger sections make a checkpoint check more chunks for each
 /// change. Smaller ones make the list of sections longer.
@@ -20,16 +22,7 @@ pub const SECTION_CHUNKS_MAX: usize = 64;
 
 /// Adjacent chunks and the digest over their digests. Clones are cheap.
 #[derive(Clone)]
-pub struct Section(Arc<Inner>);
-
-struct Inner {
-    chunks: Vec<Chunk>,
-    digest: Digest,
-    bytes: u64,
-    /// The first byte of each chunk's digest, which selects the snapshots that hash the chunk again. A
-    /// separate array keeps them in a few cache lines.
-    turns: Vec<u8>,
-}
+pub struct Section(Arc<Block>);
 
 impl Section {
     /// A section of these chunks. Computes the digests that are missing.
@@ -37,65 +30,88 @@ impl Section {
     /// # Panics
     /// If there are no chunks, or more than [`SECTION_CHUNKS_MAX`].
     #[must_use]
-    pub fn new(chunks: Vec<Chunk>) -> Section {
+    pub fn new(chunks: &[Chunk]) -> Section {
         assert!((1..=SECTION_CHUNKS_MAX).contains(&chunks.len()), "a section of {} chunks", chunks.len());
-        let leaves: Vec<Digest> = chunks.iter().map(Chunk::digest).collect();
-        let turns = leaves.iter().map(|leaf| leaf.0[0]).collect();
-        let bytes = chunks.iter().map(|chunk| chunk.size() as u64).sum();
-        Section(Arc::new(Inner { digest: Section::digest_of(&leaves), bytes, chunks, turns }))
+        Section::of_block(Chunk::block(chunks))
+    }
+
+    pub(super) fn of_block(block: Arc<Block>) -> Section {
+        block.digest();
+        Section(block)
+    }
+
+    /// A section of the replica's own checkpoint that stays on disk until it is needed.
+    #[doc(hidden)]
+    pub fn unread(summary: Summary, list: Arc<dyn PageList>) -> Section {
+        Section(Block::unread(summary, list))
     }
 
     /// Distributes any number of chunks over as few sections as possible.
     #[must_use]
     pub fn of_all(chunks: &[Chunk]) -> Vec<Section> {
-        chunks.chunks(SECTION_CHUNKS_MAX).map(|chunks| Section::new(chunks.to_vec())).collect()
+        chunks.chunks(SECTION_CHUNKS_MAX).map(Section::new).collect()
     }
 
-    /// The chunks of all sections, in order.
+    /// The chunks of all sections, in order. It reads nothing, and takes 16 bytes for each.
     #[must_use]
     pub fn flat(sections: &[Section]) -> Vec<Chunk> {
-        sections.iter().flat_map(Section::chunks).cloned().collect()
+        let mut chunks = Vec::with_capacity(sections.iter().map(Section::count).sum());
+        chunks.extend(sections.iter().flat_map(|section| Chunk::all_in(&section.0)));
+        chunks
     }
 
     /// The digest of a section whose chunks have these digests.
     #[must_use]
     pub fn digest_of(leaves: &[Digest]) -> Digest {
-        let leaves: Vec<u8> = leaves.iter().flat_map(|leaf| leaf.0).collect();
-        Digest::of("SMRCLOUD-SECTION-V1", &[&leaves])
+        block::digest_of(leaves.iter().copied())
     }
 
     /// The digest over the digests of the chunks.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        self.0.digest
+        self.0.digest()
     }
 
     /// Bytes of all chunks.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.0.bytes
+        self.0.bytes()
     }
 
-    /// The chunks of the section, in order.
+    /// The number of its chunks.
     #[must_use]
-    pub fn chunks(&self) -> &[Chunk] {
-        &self.0.chunks
+    pub fn count(&self) -> usize {
+        self.0.count()
     }
 
-    /// The chunks for whose first digest byte `is_turn` holds.
-    pub(super) fn whose_turn(&self, is_turn: impl Fn(u8) -> bool) -> impl Iterator<Item = &Chunk> {
-        self.0
-            .chunks
-            .iter()
-            .zip(&self.0.turns)
-            .filter(move |(_, turn)| is_turn(**turn))
-            .map(|(chunk, _)| chunk)
+    /// The chunks of the section, in order. A replica may have to read their list from its disk.
+    #[must_use]
+    pub fn chunks(&self) -> Vec<Chunk> {
+        self.0.each_page().map(Chunk::of_page).collect()
+    }
+
+    /// One of them. Their list stays in the cache, for the next one.
+    #[must_use]
+    pub fn chunk(&self, index: usize) -> Option<Chunk> {
+        (index < self.count()).then(|| Chunk::of_page(Arc::clone(self.0.pages().read(index))))
+    }
+
+    /// Whether [`Chunk::is_sound`] holds for all chunks. It reads nothing.
+    #[must_use]
+    pub fn is_sound(&self) -> bool {
+        self.0.to_hash(|_| true).iter().all(|page| page.is_sound())
+    }
+
+    /// Lets the cache evict it without a write, because `list` has its chunks.
+    #[doc(hidden)]
+    pub fn move_to(&self, list: Arc<dyn PageList>) {
+        self.0.move_to(list);
     }
 }
 
 impl PartialEq for Section {
     fn eq(&self, other: &Section) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.0.chunks == other.0.chunks
+        Arc::ptr_eq(&self.0, &other.0) || self.chunks() == other.chunks()
     }
 }
 
@@ -103,6 +119,6 @@ impl Eq for Section {}
 
 impl fmt::Debug for Section {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Section({} chunks, {})", self.0.chunks.len(), self.0.digest)
+        write!(f, "Section({} chunks, {})", self.count(), self.digest())
     }
 }

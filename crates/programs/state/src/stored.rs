@@ -51,7 +51,7 @@ impl Stored {
         if !heads.is_sorted_by(|one, next| one.name < next.name) {
             return Err(RestoreError::new("its tables do not ascend"));
         }
-        let (mut rest, mut tables) = (pages.as_slice(), BTreeMap::new());
+        let (mut rest, mut tables) = (pages, BTreeMap::new());
         for TableHead { name, blocks } in &heads {
             let table = match declared.get(name) {
                 Some(table) => Arc::clone(table),
@@ -69,11 +69,10 @@ impl Stored {
         Ok(Stored { tables, record: head::read_head(chunks)?.record })
     }
 
-    /// The chunks of a checkpoint. It hashes nothing.
+    /// The chunks of a checkpoint. It hashes and reads nothing.
     pub fn chunks(&self) -> Vec<Chunk> {
         let blocks = self.tables.values().flatten().flat_map(Tree::shared_blocks);
-        let pages = blocks.flat_map(|block| block.pages().iter()).map(Chunk::of_page);
-        head(self).into_iter().chain(pages).collect()
+        head(self).into_iter().chain(blocks.flat_map(Chunk::all_in)).collect()
     }
 
     /// The digest of all rows, whichever pages they are in.
@@ -132,5 +131,7 @@ pub(super) fn has_entries(trees: &[Tree]) -> bool {
 pub(super) fn untyped(name: &str, stripes: usize) -> Result<Arc<Stripes>, RestoreError> {
     let count = u32::try_from(stripes).ok().filter(|count| (1..=STRIPES_MAX).contains(count));
     let count = count.ok_or_else(|| RestoreError::new(format!("table {name}: {stripes} stripes")))?;
-    Ok(Arc::new(Stripes::new(name, count, |_, _| true)))
+    let mut table = Stripes::new(name, count, |_, _| true);
+    table.is_declared = false;
+    Ok(Arc::new(table))
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use smr_scheduler::{Condvar, Mutex, MutexGuard};
 
 pub(super) use self::indexed::{IndexEntry, Indexed, exclusive_fields, rows_with, split};
-use crate::chunk::RestoreError;
+use crate::chunk::{Chunk, RestoreError};
 use crate::frame::Frame;
 use crate::journal::Journal;
 use crate::page::{Fits, Page, Stamp};
@@ -37,6 +37,8 @@ pub(super) struct Stripes {
     pub(super) name: Arc<str>,
     stripes: Box<[Stripe]>,
     pub(super) fits: Fits,
+    /// False if it takes any entries because the program does not declare it.
+    pub(super) is_declared: bool,
     /// Set before the first command of an atomic application, and never in another one.
     indexes: OnceLock<Vec<Arc<Indexed>>>,
 }
@@ -79,6 +81,7 @@ impl Stripes {
             name: Arc::from(name),
             stripes: (0..count as usize).map(stripe).collect(),
             fits,
+            is_declared: true,
             indexes: OnceLock::new(),
         }
     }
@@ -155,16 +158,18 @@ impl Stripes {
 
     /// Checks the pages of a checkpoint and builds the tree of each stripe. `blocks` has the number of pages
     /// of each block.
-    pub(super) fn check(&self, pages: &[Arc<Page>], blocks: &[Vec<u32>]) -> Result<Vec<Tree>, RestoreError> {
+    pub(super) fn check(&self, pages: &[Chunk], blocks: &[Vec<u32>]) -> Result<Vec<Tree>, RestoreError> {
         let wrong = |what: &str| self.wrong(what);
         self.check_count(blocks.len())?;
         let (mut rest, mut trees) = (pages, Vec::with_capacity(blocks.len()));
         for ((place, blocks), before) in blocks.iter().enumerate().zip(self.at_rest()) {
             let count = blocks.iter().map(|count| *count as usize).sum();
             let (own, after) = rest.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
-            let stamp = Stamp::of(self.fits, place, self.stripes.len());
-            let tree = before.replaced(own, blocks, stamp, |frame| self.check_page(place, frame));
-            trees.push(tree.map_err(|what| self.misfit(own).unwrap_or_else(|| wrong(what)))?);
+            let stamps = [Stamp::of(self.fits, place, self.stripes.len()), Stamp::UNREAD, Stamp::PLACED];
+            let stamps = if self.is_declared { &stamps[..1] } else { &stamps };
+            let tree = before.replaced(own, blocks, stamps, |frame| self.check_page(place, frame));
+            let named = |what| self.misfit(own.iter().map(Chunk::page)).unwrap_or_else(|| wrong(what));
+            trees.push(tree.map_err(named)?);
             rest = after;
         }
         if rest.is_empty() { Ok(trees) } else { Err(wrong("too many chunks")) }
@@ -175,16 +180,23 @@ impl Stripes {
         self.check_count(trees.len())?;
         for (place, tree) in trees.iter().enumerate() {
             let stamp = Stamp::of(self.fits, place, trees.len());
-            for page in
-                tree.shared_blocks().iter().flat_map(|block| block.pages().iter()).filter(|it| !it.has(stamp))
-            {
-                let named =
-                    |what| self.misfit(std::slice::from_ref(page)).unwrap_or_else(|| self.wrong(what));
-                self.check_page(place, &page.peek()).map_err(named)?;
-                page.stamp(stamp);
+            for block in tree.shared_blocks().iter().filter(|block| !block.has(stamp)) {
+                for page in block.each_page().filter(|page| !page.has(stamp)) {
+                    let named = |what| self.misfit([page.clone()]).unwrap_or_else(|| self.wrong(what));
+                    self.check_page(place, &page.peek()).map_err(named)?;
+                }
+                block.stamp(stamp);
             }
         }
         Ok(())
+    }
+
+    /// See [`State::trust_unread`](crate::State::trust_unread).
+    pub(super) fn trust_unread(&self, trees: &[Tree]) {
+        for (place, tree) in trees.iter().enumerate() {
+            let stamp = Stamp::of(self.fits, place, trees.len());
+            tree.shared_blocks().iter().for_each(|block| block.restamp_unread(stamp));
+        }
     }
 
     fn check_count(&self, stripes: usize) -> Result<(), RestoreError> {
@@ -207,8 +219,8 @@ impl Stripes {
     }
 
     /// Names the first entry of these pages that is not of the table's types.
-    fn misfit(&self, pages: &[Arc<Page>]) -> Option<RestoreError> {
-        let frames = pages.iter().map(|page| page.peek()).filter(|frame| frame.is_well_formed());
+    fn misfit(&self, pages: impl IntoIterator<Item = Arc<Page>>) -> Option<RestoreError> {
+        let frames = pages.into_iter().map(|page| page.peek()).filter(|frame| frame.is_well_formed());
         let row = frames.flat_map(Row::all).find(|row| !(self.fits)(row.key(), row.value()))?;
         Some(RestoreError::new(format!("{} is not of the declared types", entry_name(&self.name, row.key()))))
     }

@@ -21,6 +21,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_crypto::PublicKey;
 use smr_wire::{ClientId, Timestamp};
 
+use crate::block::Block;
 use crate::chunk::{Chunk, RestoreError};
 use crate::frame::Frame;
 use crate::journal::Journal;
@@ -28,7 +29,7 @@ use crate::page::{Fits, Stamp};
 use crate::place::Place;
 use crate::stripes::VALUE_BYTES_MAX;
 use crate::timer::{Timer, TimerState};
-use crate::tree::{Block, Tree};
+use crate::tree::Tree;
 use held::Held;
 pub use held::QueueHead;
 pub use held::held_timer;
@@ -251,7 +252,7 @@ impl TimerPages {
 
     /// The pages, as a checkpoint has them.
     pub fn chunks(&self) -> impl Iterator<Item = Chunk> {
-        self.shared_blocks().flat_map(|block| block.pages().iter()).map(Chunk::of_page)
+        self.shared_blocks().flat_map(Chunk::all_in)
     }
 
     pub(super) fn shared_blocks(&self) -> impl Iterator<Item = &Arc<Block>> {
@@ -358,10 +359,10 @@ fn read_tree<'a>(
     let wrong = |why: &str| RestoreError::new(format!("its timers: {why}"));
     let count = blocks.iter().map(|count| *count as usize).sum();
     let (own, rest) = chunks.split_at_checked(count).ok_or_else(|| wrong("a chunk is missing"))?;
-    let pages: Vec<_> = own.iter().map(|chunk| Arc::clone(chunk.page())).collect();
     let check = |page: &Frame| {
         let all_fit = page.is_well_formed() && page.rows().all(|(key, value)| fits(key, value));
         if all_fit { Ok(()) } else { Err("a chunk is no page of timers") }
     };
-    Ok((Tree::default().replaced(&pages, blocks, Stamp::of(fits, 0, 1), check).map_err(wrong)?, rest))
+    let stamps = [Stamp::of(fits, 0, 1), Stamp::UNREAD, Stamp::PLACED];
+    Ok((Tree::default().replaced(own, blocks, &stamps, check).map_err(wrong)?, rest))
 }

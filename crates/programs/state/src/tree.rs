@@ -8,11 +8,11 @@
 //! The boundaries of pages and blocks depend on the history of the entries, not only on their set. They are
 //! part of the state: a checkpoint has a chunk for each page and a section for each block.
 
-use std::collections::BTreeSet;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
+use crate::block::Block;
 use crate::frame::{Edit, Frame, can_merge, is_short};
 use crate::journal::Journal;
 use crate::load::Load;
@@ -20,7 +20,7 @@ use crate::page::{Page, Stamp};
 use crate::pages::Pages;
 use crate::row::{Bytes, Row};
 use crate::run::{First, Run};
-use crate::section::{SECTION_CHUNKS_MAX, Section};
+use crate::section::SECTION_CHUNKS_MAX;
 
 /// Maximum number of pages in a block. The first write after a snapshot copies the list of pages in its
 /// block, and the list of blocks. A checkpoint checks all pages of each changed block, and each unchanged
@@ -40,37 +40,6 @@ pub(super) struct Tree {
     pub(super) stamp: Option<Stamp>,
 }
 
-/// Adjacent pages. A block has at least one page, and a page at least one entry.
-#[derive(Debug)]
-pub(super) struct Block {
-    pages: Pages,
-    /// The section of the block in a checkpoint. Empty after a write to one of the pages.
-    pub(super) section: OnceLock<Section>,
-}
-
-impl Block {
-    fn new(pages: Pages) -> Block {
-        Block { pages, section: OnceLock::new() }
-    }
-
-    pub(super) fn pages(&self) -> &Pages {
-        &self.pages
-    }
-}
-
-/// A block is copied only for a write, so the copy does not keep the section.
-impl Clone for Block {
-    fn clone(&self) -> Block {
-        Block::new(self.pages.clone())
-    }
-}
-
-impl First for Block {
-    fn first_key(&self) -> &[u8] {
-        self.pages.read(0).first_key()
-    }
-}
-
 #[derive(Clone, Copy)]
 struct At {
     block: usize,
@@ -78,52 +47,17 @@ struct At {
 }
 
 impl Tree {
-    /// Builds a tree from these pages, with the given number of pages in each block. Pages with the `stamp`,
-    /// and those that this tree contains, were checked before; `check` verifies the others. Pages that are
-    /// only in this tree are not read, because a memory error may have damaged them.
-    pub(super) fn replaced(
-        &self,
-        pages: &[Arc<Page>],
-        blocks: &[u32],
-        stamp: Stamp,
-        check: impl Fn(&Frame) -> Result<(), &'static str>,
-    ) -> Result<Tree, &'static str> {
-        let own = self.shared_blocks().iter().flat_map(|block| block.pages().iter());
-        let own: BTreeSet<*const Page> = own.map(Arc::as_ptr).collect();
-        let (mut loads, mut previous) = (Vec::with_capacity(pages.len()), None);
-        for page in pages {
-            let new = (!page.has(stamp) && !own.contains(&Arc::as_ptr(page))).then(|| page.peek());
-            new.as_deref().map_or(Ok(()), &check)?;
-            loads.push(new.as_deref().map_or_else(|| page.load(), Frame::load));
-            if let Some((before, frame)) = previous.replace((page, new.clone())) {
-                // Between known pages the first keys suffice, so that an abort reads nothing from the disk.
-                let frame = frame.or_else(|| new.map(|_| before.peek()));
-                if frame.as_deref().map_or(before.first_key(), Frame::last_key) >= page.first_key() {
-                    return Err("its keys do not ascend");
-                }
-            }
-        }
-        let (mut rest, mut made) = (pages, Vec::with_capacity(blocks.len()));
-        for count in blocks {
-            let count = usize::try_from(*count).ok().filter(|count| (1..=BLOCK_PAGES_MAX).contains(count));
-            let (block, after) =
-                count.and_then(|count| rest.split_at_checked(count)).ok_or("no such blocks")?;
-            made.push(Arc::new(Block::new(Pages::new(block.to_vec()))));
-            rest = after;
-        }
-        if !rest.is_empty() {
-            return Err("no such blocks");
-        }
-        let (load, page_bytes) = (loads.into_iter().sum(), bytes_of(pages) as u64);
-        Ok(Tree { blocks: Arc::new(Run::new(made)), load, page_bytes, ..Tree::default() })
+    /// A tree of ascending blocks.
+    pub(super) fn of_blocks(blocks: Vec<Arc<Block>>) -> Tree {
+        let load = blocks.iter().map(|block| block.load()).sum();
+        let page_bytes = blocks.iter().map(|block| block.bytes()).sum();
+        Tree { blocks: Arc::new(Run::new(blocks)), load, page_bytes, ..Tree::default() }
     }
 
-    /// A tree of ascending pages that have this `load`, in blocks of about equal length.
-    pub(super) fn of_pages(pages: &[Arc<Page>], load: Load) -> Tree {
+    /// A tree of ascending pages, in blocks of about equal length.
+    pub(super) fn of_pages(pages: &[Arc<Page>]) -> Tree {
         let length = pages.len().div_ceil(pages.len().div_ceil(BLOCK_PAGES_MAX).max(1)).max(1);
-        let blocks = pages.chunks(length).map(|pages| Arc::new(Block::new(Pages::new(pages.to_vec()))));
-        let page_bytes = bytes_of(pages) as u64;
-        Tree { blocks: Arc::new(Run::new(blocks.collect())), load, page_bytes, ..Tree::default() }
+        Tree::of_blocks(pages.chunks(length).map(|pages| Block::new(Pages::new(pages.to_vec()))).collect())
     }
 
     /// A tree with the blocks of ascending trees.
@@ -163,7 +97,7 @@ impl Tree {
 
     /// The number of pages of each block.
     pub(super) fn blocks(&self) -> Vec<u32> {
-        let count = |block: &Arc<Block>| u32::try_from(block.pages().len()).expect("few pages");
+        let count = |block: &Arc<Block>| u32::try_from(block.count()).expect("few pages");
         self.blocks.items().iter().map(count).collect()
     }
 
@@ -171,12 +105,34 @@ impl Tree {
         self.blocks.items()
     }
 
+    /// All pages. It leaves the cache as it is.
+    pub(super) fn pages(&self) -> impl Iterator<Item = Arc<Page>> {
+        self.shared_blocks().iter().flat_map(|block| block.each_page())
+    }
+
+    /// The block that contains `key`, or would contain it.
+    pub(super) fn block_of(&self, key: &[u8]) -> Option<&Arc<Block>> {
+        self.blocks.items().get(self.blocks.find(key))
+    }
+
+    pub(super) fn has_block(&self, block: &Arc<Block>) -> bool {
+        self.block_of(block.first_key()).is_some_and(|own| Arc::ptr_eq(own, block))
+    }
+
+    /// Whether it has a page with the same bytes. It reads no page.
+    pub(super) fn has_page(&self, page: &Page) -> bool {
+        self.locate(page.first_key()).is_some_and(|(at, pages)| {
+            let own = pages.read(at.page);
+            own.first_key() == page.first_key() && own.equals(page)
+        })
+    }
+
     pub(super) fn stamp_pages(&self, stamp: Stamp) {
-        self.shared_blocks().iter().flat_map(|block| block.pages().iter()).for_each(|page| page.stamp(stamp));
+        self.shared_blocks().iter().for_each(|block| block.stamp(stamp));
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        let frame = self.page(self.find(key)?).frame();
+        let (_, frame) = self.find(key)?;
         let index = frame.search(key).ok()?;
         Some(Row::new(frame, index).value)
     }
@@ -184,15 +140,14 @@ impl Tree {
     /// Sets the value of `key`. Writes nothing if the value is equal.
     pub(super) fn set(&mut self, key: &[u8], value: &[u8]) {
         let new = Load::of(key, Some(value));
-        let Some(at) = self.find(key) else {
+        let Some((at, frame)) = self.find(key) else {
             self.journal.note(&(key, Some(value)));
             let page = Page::new(Frame::new(key, value));
             self.resize(0, page.len());
-            self.blocks = Arc::new(Run::new(vec![Arc::new(Block::new(Pages::new(vec![page])))]));
+            self.blocks = Arc::new(Run::new(vec![Block::new(Pages::new(vec![page]))]));
             self.load = new;
             return;
         };
-        let frame = self.page(at).frame();
         let found = frame.search(key);
         let old = found.ok().map(|index| frame.entry(index).1);
         if old == Some(value) {
@@ -203,7 +158,7 @@ impl Tree {
         let edit = Edit::Put { found, key, value };
         match frame.overflow(edit) {
             None => self.edit(at, frame, edit),
-            Some(frames) => self.replace(at, frames.into_iter().map(Page::new).collect()),
+            Some(frames) => self.replace(at, &frame, frames.into_iter().map(Page::new).collect()),
         }
     }
 
@@ -217,26 +172,25 @@ impl Tree {
 
     /// Returns whether the entry existed.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
-        let Some(at) = self.find(key) else { return false };
-        let frame = self.page(at).frame();
+        let Some((at, frame)) = self.find(key) else { return false };
         let Ok(index) = frame.search(key) else { return false };
         self.load.replace(Load::of(key, Some(frame.entry(index).1)), Load::default());
         self.journal.note(&(key, None::<&[u8]>));
         if frame.count() > 1 {
             self.edit(at, frame, Edit::Remove(index));
         } else {
-            self.replace(at, Vec::new());
+            self.replace(at, &frame, Vec::new());
         }
         true
     }
 
     /// The entries from `start` on, in order.
     pub(super) fn from(&self, start: Bound<&[u8]>) -> Rows<'_> {
-        let mut rows = Rows { tree: self, at: At { block: 0, page: 0 }, frame: None, index: 0 };
+        let mut rows = Rows::before(self, 0);
         if let Bound::Included(key) | Bound::Excluded(key) = start
-            && let Some(at) = self.find(key)
+            && let Some((at, pages)) = self.locate(key)
         {
-            rows.at = at;
+            (rows.at, rows.pages) = (at, Some(pages));
             rows.index = match rows.frame().search(key) {
                 Ok(index) if matches!(start, Bound::Excluded(_)) => index + 1,
                 Ok(index) | Err(index) => index,
@@ -250,48 +204,40 @@ impl Tree {
         match end {
             Bound::Included(key) => self.from(Bound::Excluded(key)),
             Bound::Excluded(key) => self.from(Bound::Included(key)),
-            Bound::Unbounded => Rows {
-                tree: self,
-                at: At { block: self.blocks.items().len(), page: 0 },
-                frame: None,
-                index: 0,
-            },
+            Bound::Unbounded => Rows::before(self, self.blocks.items().len()),
         }
     }
 
-    /// The page that contains `key`, or would contain it.
-    fn find(&self, key: &[u8]) -> Option<At> {
+    /// The page that contains `key`, or would contain it, and the pages of its block.
+    fn locate(&self, key: &[u8]) -> Option<(At, Arc<Pages>)> {
         let block = self.blocks.find(key);
-        let page = self.blocks.items().get(block)?.pages.find(key);
-        Some(At { block, page })
+        let pages = self.blocks.items().get(block)?.pages();
+        Some((At { block, page: pages.find(key) }, pages))
     }
 
-    fn page(&self, at: At) -> &Arc<Page> {
-        self.blocks.items()[at.block].pages.read(at.page)
+    /// That page, and its bytes.
+    fn find(&self, key: &[u8]) -> Option<(At, Arc<Frame>)> {
+        self.locate(key).map(|(at, pages)| (at, pages.read(at.page).frame()))
     }
 
-    fn page_mut(&mut self, at: At) -> &mut Arc<Page> {
-        self.block_mut(at.block).write(at.page)
-    }
-
-    /// Mutable access to the pages of a block.
-    fn block_mut(&mut self, block: usize) -> &mut Pages {
-        let block = Arc::make_mut(Arc::make_mut(&mut self.blocks).item_mut(block));
-        // The section shares the pages. Without this, a write would have to copy them.
-        block.section.take();
-        &mut block.pages
+    /// Changes the pages of a block. The caller renews the list of blocks if its first key changes.
+    fn change<R>(&mut self, block: usize, change: impl FnOnce(&mut Pages) -> R) -> R {
+        Block::edit(Arc::make_mut(&mut self.blocks).item_mut(block), change)
     }
 
     /// Edits the page whose bytes are `frame`.
     fn edit(&mut self, at: At, frame: Arc<Frame>, edit: Edit<'_>) {
         let before = frame.bytes().len();
-        let after = Page::edit(self.page_mut(at), frame, edit);
-        self.resize(before, after);
-        if edit.changes_first_key() {
-            self.block_mut(at.block).renew(at.page);
-            if at.page == 0 {
-                Arc::make_mut(&mut self.blocks).renew(at.block);
+        let after = self.change(at.block, |pages| {
+            let after = Page::edit(pages.write(at.page), frame, edit);
+            if edit.changes_first_key() {
+                pages.renew(at.page);
             }
+            after
+        });
+        self.resize(before, after);
+        if edit.changes_first_key() && at.page == 0 {
+            Arc::make_mut(&mut self.blocks).renew(at.block);
         }
         if is_short(after) {
             self.merge(at);
@@ -309,29 +255,29 @@ impl Tree {
             if can_merge(one.len(), other.len()) {
                 let merged = Frame::merged(&one.frame(), &other.frame());
                 self.resize(one.len() + other.len(), merged.bytes().len());
-                self.block_mut(at.block).splice(left..left + 2, vec![Page::new(merged)]);
-                return;
+                // Otherwise the change would copy them.
+                drop(pages);
+                return self.change(at.block, |pages| pages.splice(left..left + 2, vec![Page::new(merged)]));
             }
         }
     }
 
-    /// Replaces a page by these pages.
-    fn replace(&mut self, at: At, pages: Vec<Arc<Page>>) {
-        self.resize(self.page(at).len(), bytes_of(&pages));
-        let block = self.block_mut(at.block);
-        block.splice(at.page..=at.page, pages);
-        let len = block.len();
-        let right = (len > BLOCK_PAGES_MAX).then(|| block.split_off(len / 2));
-        let blocks = Arc::make_mut(&mut self.blocks);
-        if len == 0 {
-            blocks.splice(at.block..=at.block, Vec::new());
-            return;
+    /// Replaces the page whose bytes are `old` by these pages.
+    fn replace(&mut self, at: At, old: &Frame, new: Vec<Arc<Page>>) {
+        self.resize(old.bytes().len(), bytes_of(&new));
+        if new.is_empty() && self.blocks.items()[at.block].count() == 1 {
+            return Arc::make_mut(&mut self.blocks).splice(at.block..=at.block, Vec::new());
         }
+        let right = self.change(at.block, |pages| {
+            pages.splice(at.page..=at.page, new);
+            (pages.len() > BLOCK_PAGES_MAX).then(|| pages.split_off(pages.len() / 2))
+        });
+        let blocks = Arc::make_mut(&mut self.blocks);
         if at.page == 0 {
             blocks.renew(at.block);
         }
         if let Some(right) = right {
-            blocks.splice(at.block + 1..at.block + 1, vec![Arc::new(Block::new(right))]);
+            blocks.splice(at.block + 1..at.block + 1, vec![Block::new(right)]);
         }
     }
 }
@@ -344,18 +290,23 @@ fn bytes_of(pages: &[Arc<Page>]) -> usize {
 pub(super) struct Rows<'a> {
     tree: &'a Tree,
     at: At,
-    /// The bytes of that page, once they are needed.
+    /// The pages of that block and the bytes of that page, once they are needed.
+    pages: Option<Arc<Pages>>,
     frame: Option<Arc<Frame>>,
     index: usize,
 }
 
 impl Rows<'_> {
+    fn before(tree: &Tree, block: usize) -> Rows<'_> {
+        Rows { tree, at: At { block, page: 0 }, pages: None, frame: None, index: 0 }
+    }
+
     /// Moves back by one entry, and returns it.
     pub(super) fn previous(&mut self) -> Option<Row> {
         if self.index == 0 {
             if self.at.page == 0 {
-                let block = self.at.block.checked_sub(1)?;
-                self.at = At { block, page: self.tree.blocks.items()[block].pages().len() };
+                *self = Rows::before(self.tree, self.at.block.checked_sub(1)?);
+                self.at.page = self.pages().len();
             }
             (self.at.page, self.frame) = (self.at.page - 1, None);
             self.index = self.frame().count();
@@ -364,8 +315,14 @@ impl Rows<'_> {
         Some(Row::new(Arc::clone(self.frame()), self.index))
     }
 
+    fn pages(&mut self) -> &Pages {
+        self.pages.get_or_insert_with(|| self.tree.blocks.items()[self.at.block].pages())
+    }
+
     fn frame(&mut self) -> &Arc<Frame> {
-        self.frame.get_or_insert_with(|| self.tree.page(self.at).frame())
+        let page = self.at.page;
+        let frame = self.frame.take().unwrap_or_else(|| self.pages().read(page).frame());
+        self.frame.insert(frame)
     }
 }
 
@@ -373,9 +330,9 @@ impl Iterator for Rows<'_> {
     type Item = Row;
 
     fn next(&mut self) -> Option<Row> {
-        loop {
-            if self.at.page >= self.tree.blocks.items().get(self.at.block)?.pages.len() {
-                self.at = At { block: self.at.block + 1, page: 0 };
+        while self.at.block < self.tree.blocks.items().len() {
+            if self.at.page >= self.pages().len() {
+                *self = Rows::before(self.tree, self.at.block + 1);
             } else if self.index < self.frame().count() {
                 self.index += 1;
                 return Some(Row::new(Arc::clone(self.frame()), self.index - 1));
@@ -383,6 +340,7 @@ impl Iterator for Rows<'_> {
                 (self.at.page, self.frame, self.index) = (self.at.page + 1, None, 0);
             }
         }
+        None
     }
 }
 
@@ -390,13 +348,12 @@ impl Iterator for Rows<'_> {
 impl Tree {
     /// Flips a bit of a page; both numbers count modulo their range. Returns false if there is no page.
     pub(super) fn flip(&mut self, page: usize, bit: usize) -> bool {
-        let count: usize = self.blocks.items().iter().map(|block| block.pages().len()).sum();
+        let count: usize = self.blocks.items().iter().map(|block| block.count()).sum();
         let mut page = page.checked_rem(count).unwrap_or_default();
         for block in 0..self.blocks.items().len() {
-            let len = self.blocks.items()[block].pages().len();
+            let len = self.blocks.items()[block].count();
             if page < len {
-                let page = self.page_mut(At { block, page });
-                *page = page.flipped(bit);
+                self.change(block, |pages| *pages.write(page) = pages.read(page).flipped(bit));
                 return true;
             }
             page -= len;

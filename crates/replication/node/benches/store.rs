@@ -8,7 +8,6 @@
 #[path = "store/states.rs"]
 mod states;
 
-use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -19,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use smr_node::store::files::Files;
 use smr_node::store::writer::{Report, Writer};
-use smr_store::{ChunkName, Chunks, Found, Store, StoreConfig};
+use smr_store::{Found, GivenChunk, Name, Sections, Store, StoreConfig};
 
 const RECORD: &[u8] = &[0x5a; 1000];
 
@@ -162,7 +161,7 @@ impl ByStore {
         let (store, _) = open(path);
         // The store refuses to open a pruned log without a checkpoint.
         let mut checkpoints = store.checkpoint_writer(store.disk().clone());
-        checkpoints.keep(u64::MAX, b"", &vec![([0; 32], b"")]).unwrap();
+        checkpoints.keep(u64::MAX, b"", &vec![vec![([0; 32], b"")]]).unwrap();
         let mut way = ByStore { store, slot: 0 };
         while way.slot < WARM_UP_SLOTS {
             way.commit(1024);
@@ -195,23 +194,23 @@ struct AllNew {
     slot: u64,
 }
 
-impl Chunks for AllNew {
+impl Sections for AllNew {
     fn count(&self) -> usize {
         CHECKPOINT_CHUNKS
     }
 
-    fn name(&self, index: usize) -> ChunkName {
+    fn name(&self, index: usize) -> Name {
         let mut name = [0; 32];
         name[..8].copy_from_slice(&self.slot.to_le_bytes());
         name[8..16].copy_from_slice(&(index as u64).to_le_bytes());
         name
     }
 
-    fn bytes(&self, _index: usize) -> Cow<'_, [u8]> {
-        CHUNK.into()
+    fn chunks(&self, index: usize) -> Vec<GivenChunk<'_>> {
+        vec![GivenChunk::of_bytes(self.name(index), CHUNK)]
     }
 
-    fn is_sound(&self, _index: usize, _bytes: &[u8]) -> bool {
+    fn is_sound(&self, _name: &Name, _bytes: &[u8]) -> bool {
         true
     }
 }
@@ -237,7 +236,7 @@ impl ByThreads {
             Report::Failed(error) => panic!("{error}"),
             Report::Panicked(what) => panic!("{what}"),
             Report::Kept(_) | Report::NotKept { .. } => ends.store(false, Ordering::Relaxed),
-            Report::Pruned(_) => {}
+            Report::Pruned(_) | Report::Scrubbed(_) => {}
         });
         let writer = Writer::start(store, disk, on_report).unwrap();
         let mut way = ByThreads { writer, keeps, under_way, durable, slot: 0 };

@@ -29,6 +29,7 @@ use crate::net::handshakes::Handshakes;
 use crate::net::inbox::{Inbox, Sources};
 use crate::net::limits::Limits;
 use crate::net::liveness::Liveness;
+use crate::store::pace::Pace;
 use crate::store::recovery::DiskError;
 use crate::store::tail::{Excerpt, Query};
 use crate::trusted::CoreStatus;
@@ -56,6 +57,7 @@ pub(crate) struct Runtime {
     /// Queues into the event loop: messages of peers, requests of clients, and results of the replica's own
     /// work.
     pub(crate) sources: Sources,
+    pub(crate) pace: Arc<Pace>,
     /// Questions and orders of the administrator.
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) clients: Clients,
@@ -140,6 +142,7 @@ impl Runtime {
         let (control, control_end) = mpsc::channel(CONTROL_MAX);
         let verifier = Arc::new(Verifier::new(SIGNATURES_REMEMBERED));
         let runtime = Runtime {
+            pace: Arc::default(),
             service: genesis.service(),
             metrics: Metrics::new(me, size),
             checking: Checking::start(

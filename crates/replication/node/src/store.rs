@@ -7,14 +7,16 @@
 //!
 //! `recovery` finds the last state and votes, or begins an empty store. `read_only` only reads that state.
 //! [`files`] implements the disk of `smr-store` for a directory, [`writer`] contains the threads, and
-//! `keeper` connects them to the event loop. `directory` moves and removes whole stores. [`paging`] reads
-//! the pages that are not in memory.
+//! `keeper` connects them to the event loop. `directory` moves and removes whole stores. `loading` makes
+//! the chunks of a checkpoint, and [`paging`] reads the pages that are not in memory.
 
 mod directory;
 pub mod files;
 pub(crate) mod from_snapshot;
 pub(crate) mod keeper;
 pub(crate) mod leftovers;
+pub(crate) mod loading;
+pub(crate) mod pace;
 pub mod paging;
 pub(crate) mod read_only;
 pub(crate) mod recovery;
@@ -49,6 +51,9 @@ const CONVERTED_DIR: &str = "converted";
 /// Names the incarnation of the store; empty until the replica is readmitted.
 pub(crate) const LIFE_FILE: &str = "life";
 
+/// In a store. The next start reads and verifies the whole checkpoint, however large it is.
+pub(crate) const SUSPECT_FILE: &str = "suspect";
+
 /// Whether the replica with this process id waits for its disk at this moment. A replica cannot report that
 /// itself once its other threads wait too. The state `D` follows the name of a thread; see proc(5).
 #[must_use]
@@ -62,12 +67,14 @@ pub fn waits_for_disk(pid: u32) -> bool {
 /// Size of a replica's store in bytes. A start reads at most that much. 0 if the size is unknown.
 #[must_use]
 pub fn stored_bytes(dir: &Path) -> u64 {
-    bytes_in(&dir.join(STORE_DIR))
+    let files = fs::read_dir(dir.join(STORE_DIR)).into_iter().flatten();
+    files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
 }
 
-fn bytes_in(store: &Path) -> u64 {
-    let files = fs::read_dir(store).into_iter().flatten();
-    files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
+/// The bytes that the store of the replica in `dir` has, and could get. `None` if they are unknown.
+fn disk_bytes(dir: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(dir.join(STORE_DIR)).ok().filter(|disk| disk.f_blocks > 0)?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize).saturating_add(stored_bytes(dir)))
 }
 
 /// The slot of the newest state on the disk of the replica in `dir`, which may run meanwhile.

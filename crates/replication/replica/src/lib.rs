@@ -77,7 +77,7 @@ pub use smr_genesis::parameters::{
     FORMAT, config, primary_choice, round_trips, scheduling, settings, tuning,
 };
 pub use state::import;
-pub use state::system::{adoption, erasure, purging, resharing, state_size};
+pub use state::system::{adoption, disks, erasure, purging, resharing, state_size};
 pub use state::{
     configuration, confirmation, idempotency, parked, programs, reply_keys, rights, sessions, snapshot,
     staging, system, timers, web,

@@ -150,6 +150,7 @@ fn encodings_are_unchanged() {
         ("ceremony", SystemCommand::Ceremony { attempt: 1, command: confirm }),
         ("fill", SystemCommand::Fill { end: Slot(3) }),
         ("resized", SystemCommand::Resized { last: Slot(3) }),
+        ("room", SystemCommand::Room { end: Slot(3), bytes: Some(9) }),
         ("renew", SystemCommand::Renew { issued: Timestamp(7) }),
         ("rejoin", SystemCommand::Rejoin(readmission)),
         ("attested", SystemCommand::Attested(Box::new(dealt))),

@@ -5,8 +5,8 @@ use crate::record::{HEAD_BYTES, RECORDS_AT, padded};
 /// Limit for the chunk files that a checkpoint adds. Its new chunks are spread evenly over them.
 pub(crate) const CHUNK_FILES_ADDED_MAX: usize = 16;
 
-/// Keeps the table below 4 GiB, with twelve bytes for each chunk.
-const CHUNKS_MAX: u32 = 1 << 28;
+/// Keeps the table below 4 GiB, with about a hundred bytes for each section.
+const SECTIONS_MAX: u32 = 1 << 24;
 
 /// All limits. Plain data; [`crate::Store::open`] refuses a bad combination.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,9 +27,12 @@ pub struct StoreConfig {
     pub checkpoints_kept: usize,
     /// Bytes of a checkpoint's header, and of each of its chunks.
     pub chunk_bytes_max: usize,
-    /// Chunks of a checkpoint, up to 2^28. While a checkpoint is written, each chunk takes about 60 bytes of
-    /// memory, and each dead chunk in its files 44.
-    pub chunks_max: u32,
+    /// Sections of a checkpoint, up to 2^24. While a checkpoint is written, each takes about 400 bytes of
+    /// memory, and each chunk of a changed one 16.
+    pub sections_max: u32,
+    /// Bytes of a checkpoint that is verified as a whole after a start. A higher limit finds damage earlier,
+    /// and makes the start slower.
+    pub verified_bytes_max: u64,
     /// Bytes of chunks at which a chunk file ends, at least. Large states have larger files, which limits the
     /// number of files. Dead chunks are reclaimed file by file, so larger files mean larger steps.
     pub chunk_file_bytes: u64,
@@ -52,7 +55,8 @@ impl StoreConfig {
             spares_max: 2,
             checkpoints_kept: 2,
             chunk_bytes_max: 16 << 20,
-            chunks_max: 1 << 24,
+            sections_max: SECTIONS_MAX,
+            verified_bytes_max: 64 << 20,
             chunk_file_bytes: 64 << 20,
             chunk_files_max: 128,
             salt,
@@ -74,7 +78,7 @@ impl StoreConfig {
             (self.checkpoints_kept < 2, "checkpoints_kept must be at least 2"),
             (self.chunk_bytes_max == 0, "chunk_bytes_max must be above 0"),
             (self.chunk_bytes_max > 1 << 30, "chunk_bytes_max must be at most 1 GiB"),
-            (self.chunks_max > CHUNKS_MAX, "chunks_max must be at most 2^28"),
+            (self.sections_max > SECTIONS_MAX, "sections_max must be at most 2^24"),
             (self.chunk_file_bytes == 0, "chunk_file_bytes must be above 0"),
             (!chunk_files.contains(&self.chunk_files_max), "chunk_files_max must be 32 to 4096"),
         ];

@@ -58,13 +58,15 @@ pub enum StoreError {
         bytes: usize,
         bytes_max: usize,
     },
-    #[error("a checkpoint has {chunks_max} chunks at most")]
-    TooManyChunks { chunks_max: u32 },
+    #[error("a checkpoint has {sections_max} sections at most")]
+    TooManySections { sections_max: u32 },
     /// A new chunk no longer matches its name, since a bit has flipped in memory. The disk is not at fault.
-    #[error("memory has failed: chunk {chunk} of the state does not have the bytes that it had")]
+    #[error(
+        "memory has failed: a chunk in section {section} of the state does not have the bytes that it had"
+    )]
     Unsound {
         /// Position in the checkpoint, from 0.
-        chunk: usize,
+        section: usize,
     },
     /// The log has the largest allowed number of segments.
     #[error("the log has {segments_max} segments and may have no more: checkpoints do not keep up with it")]
@@ -141,18 +143,15 @@ pub enum Fault {
     /// A part of a checkpoint's table is missing or does not match its checksum.
     #[error("part {part} of the checkpoint is destroyed")]
     Part {
-        /// 0 for the header, 1 for the table of chunks.
+        /// 0 for the header, 1 for the table of sections.
         part: u32,
     },
     /// The index of a chunk file does not match the checkpoint that refers to it.
     #[error("its index of chunks is destroyed")]
     Index,
-    /// A chunk is missing or does not match its checksum.
-    #[error("chunk {chunk} of those in the file is destroyed")]
-    Chunk {
-        /// Position in the file, from 0.
-        chunk: usize,
-    },
+    /// A chunk or a list of chunks is missing, or does not match its checksum.
+    #[error("the chunk there is destroyed")]
+    Chunk,
 }
 
 /// The evidence that a record was synced.

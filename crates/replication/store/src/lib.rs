@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   append, append, append -> sync: durable        keep: a checkpoint, beside it
-//!   log-1 | header, seal | record record ... |     cp-40 | header, table -> ck-1 | chunk chunk |
+//!   log-1 | header, seal | record record ... |     cp-40 | header, table -> ck-1 | chunk list |
 //!   log-2 | header, seal | record record ..., rest of an earlier use of the file |  spare-new | zeros |
 //! ```
 //!
@@ -58,7 +58,10 @@ mod segment;
 mod sheet;
 pub mod store;
 
-pub use checkpoint::{CheckpointWriter, ChunkName, ChunkPlace, Chunks, FoundCheckpoint, Kept, Placer};
+pub use checkpoint::{
+    CheckpointWriter, FoundCheckpoint, GivenChunk, Kept, Name, Note, Scrubbed, Sections, Spot, StoredChunk,
+    StoredSection, find_chunk,
+};
 pub use config::StoreConfig;
 pub use disk::{Disk, FileEntry};
 pub use error::{Damage, Fault, OpenError, StoreError, Torn};

@@ -15,7 +15,7 @@ mod salvage;
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::checkpoint::{self, ChunkPlace, FoundCheckpoint};
+use crate::checkpoint::{self, FoundCheckpoint};
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::{Damage, Fault, OpenError, Proof, StoreError, Torn};
@@ -34,11 +34,11 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// Synced data is lost, the directory belongs to another owner, or the disk fails.
     pub fn open(disk: D, config: StoreConfig, owner: &[u8; 32]) -> Result<(Store<D>, Found), OpenError> {
-        open(disk, config, *owner, true, |_, bytes| bytes.to_vec())
+        open(disk, config, *owner, true, |disk, found| found.read(disk, <[u8]>::to_vec))
     }
 
     /// Like [`Store::open`], for a caller that knows that the directory had a log. If there is none, it was
-    /// lost, and no new one is made. `load` gets each chunk as it is read, so it need not keep the bytes.
+    /// lost, and no new one is made. `load` reads a checkpoint, or a part. If it fails, it gets the next one.
     ///
     /// # Errors
     /// As for [`Store::open`].
@@ -46,7 +46,7 @@ impl<D: Disk> Store<D> {
         disk: D,
         config: StoreConfig,
         owner: &[u8; 32],
-        load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+        load: impl FnMut(&D, &FoundCheckpoint) -> Result<Vec<C>, Damage>,
     ) -> Result<(Store<D>, Found<C>), OpenError> {
         open(disk, config, *owner, false, load)
     }
@@ -58,7 +58,7 @@ fn open<D: Disk, C>(
     config: StoreConfig,
     owner: [u8; 32],
     begins: bool,
-    load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+    load: impl FnMut(&D, &FoundCheckpoint) -> Result<Vec<C>, Damage>,
 ) -> Result<(Store<D>, Found<C>), OpenError> {
     if let Some(why) = config.fault() {
         return Err(OpenError::Config(why));
@@ -100,6 +100,8 @@ fn open<D: Disk, C>(
         slot_max: segment.slot_max(),
     });
     let Opening { disk, config, owner, .. } = opening;
+    let unverified = checkpoints.iter().skip(1).filter(|older| !older.exceeds(config.verified_bytes_max));
+    let unverified = unverified.cloned().collect();
     let recovered = Recovered {
         disk,
         config,
@@ -109,7 +111,7 @@ fn open<D: Disk, C>(
         next: last.next,
         pruned,
         checkpoints: checkpoints.iter().map(FoundCheckpoint::standing).collect(),
-        unverified: checkpoints.iter().skip(1).cloned().collect(),
+        unverified,
     };
     let lost = log.iter().flat_map(|segment| segment.lost.clone()).collect();
     let records =
@@ -122,10 +124,10 @@ fn read_newest<D: Disk, C>(
     disk: &D,
     found: &mut Vec<FoundCheckpoint>,
     skipped: &mut Vec<Damage>,
-    mut load: impl FnMut(ChunkPlace<'_>, &[u8]) -> C,
+    mut load: impl FnMut(&D, &FoundCheckpoint) -> Result<Vec<C>, Damage>,
 ) -> Vec<C> {
     while let Some(newest) = found.first() {
-        match newest.read(disk, &mut load) {
+        match load(disk, newest) {
             Ok(chunks) => return chunks,
             Err(damage) => skipped.push(damage),
         }
@@ -306,7 +308,7 @@ impl<D: Disk> Opening<D> {
         let (mut whole, mut skipped) = (Vec::new(), Vec::new());
         let slots: Vec<u64> = self.files.keys().filter_map(|name| names::checkpoint_slot(name)).collect();
         for slot in slots.into_iter().rev() {
-            match checkpoint::find(&self.disk, &self.config, self.owner, slot)? {
+            match checkpoint::find(&self.disk, self.owner, slot)? {
                 Ok(found) => whole.push(found),
                 Err(damage) => skipped.push(damage),
             }

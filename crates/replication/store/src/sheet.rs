@@ -9,7 +9,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 /// A sector of most disks.
 pub(crate) const SHEET_BYTES: usize = 512;
 
-/// The version of all file formats of the store.
+/// The version of the store's file formats, unless a sheet has another one.
 pub(crate) const VERSION: u32 = 2;
 
 const HEAD_BYTES: usize = 20;
@@ -18,6 +18,7 @@ const HEAD_BYTES: usize = 20;
 pub(crate) trait Sheet: BorshSerialize + BorshDeserialize {
     /// Identifies the kind of the sheet.
     const MAGIC: [u8; 8];
+    const VERSION: u32 = VERSION;
 }
 
 /// The reason why a sheet cannot be read.
@@ -33,7 +34,7 @@ pub(crate) fn encode<S: Sheet>(sheet: &S) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(SHEET_BYTES);
     bytes.extend_from_slice(&S::MAGIC);
     bytes.extend_from_slice(&[0; 4]);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    bytes.extend_from_slice(&S::VERSION.to_le_bytes());
     bytes.extend_from_slice(&u32::try_from(body.len()).expect("below a sector").to_le_bytes());
     bytes.extend_from_slice(&body);
     bytes.resize(SHEET_BYTES, 0);
@@ -48,7 +49,7 @@ pub(crate) fn decode<S: Sheet>(bytes: &[u8]) -> Result<S, SheetFault> {
         return Err(SheetFault::Destroyed);
     }
     let version = word(bytes, 12);
-    if version != VERSION {
+    if version != S::VERSION {
         return Err(SheetFault::Version(version));
     }
     let length = word(bytes, 16) as usize;

@@ -33,7 +33,7 @@ pub struct Store<D> {
     pruned: u64,
     /// Checkpoints that were found when the store was opened.
     checkpoints: Vec<Standing>,
-    /// Those of them whose chunks were not read.
+    /// The small ones among them whose chunks were not read.
     unverified: Vec<FoundCheckpoint>,
     erasure: Erasure,
     /// The first failure.
@@ -43,8 +43,8 @@ pub struct Store<D> {
 /// The content of a store when it is opened.
 #[derive(Debug)]
 pub struct Found<C = Vec<u8>> {
-    /// Checkpoints to which the log reaches back, newest first. The first is intact. Of the others, only the
-    /// tables were read; see [`CheckpointWriter::verify_older`].
+    /// Checkpoints to which the log reaches back, newest first. The first was loaded. Of the others, only
+    /// the tables were read; see [`CheckpointWriter::verify_older`].
     pub checkpoints: Vec<FoundCheckpoint>,
     /// The chunks of the first checkpoint.
     pub chunks: Vec<C>,

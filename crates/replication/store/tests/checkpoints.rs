@@ -1,11 +1,11 @@
 //! Checkpoints of a state that changes in part, over several restarts: which chunks
 //! are written, shared and repaired.
 
-use std::borrow::Cow;
 use std::cell::Cell;
 
 use smr_store::{
-    CheckpointWriter, ChunkName, Chunks, Disk as _, Found, Kept, OpenError, Store, StoreConfig, StoreError,
+    CheckpointWriter, Damage, Disk as _, Found, FoundCheckpoint, GivenChunk, Kept, Name, OpenError, Sections,
+    Store, StoreConfig, StoreError, StoredSection,
 };
 
 use crate::common::Memory;
@@ -15,7 +15,12 @@ const OWNER: [u8; 32] = [7; 32];
 /// Bytes of each chunk in these tests.
 const CHUNK_BYTES: usize = 1000;
 
-type State = Vec<(ChunkName, Vec<u8>)>;
+/// Of its entry in a list.
+const ENTRY_BYTES: usize = 68;
+
+const SECTION_CHUNKS: usize = 5;
+
+type State = Vec<Vec<(Name, Vec<u8>)>>;
 
 fn config() -> StoreConfig {
     StoreConfig {
@@ -29,14 +34,18 @@ fn config() -> StoreConfig {
 }
 
 /// A chunk with a name of its own.
-fn chunk(number: u64) -> (ChunkName, Vec<u8>) {
+fn chunk(number: u64) -> (Name, Vec<u8>) {
     let mut name = [0; 32];
     name[..8].copy_from_slice(&number.to_le_bytes());
     (name, number.to_le_bytes().repeat(CHUNK_BYTES / 8))
 }
 
 fn state(numbers: impl IntoIterator<Item = u64>) -> State {
-    numbers.into_iter().map(chunk).collect()
+    Vec::from_iter(numbers.into_iter().map(chunk)).chunks(SECTION_CHUNKS).map(<[_]>::to_vec).collect()
+}
+
+fn verify(disk: &Memory, found: &FoundCheckpoint) -> Result<Vec<()>, Damage> {
+    found.read(disk, |_| ())
 }
 
 /// Older checkpoints that the writer finds damaged count as skipped.
@@ -77,8 +86,11 @@ fn damage(disk: &Memory, name: &str) {
 fn assert_is(found: &Found, disk: &Memory, at: usize, slot: u64, state: &State) {
     let kept = &found.checkpoints[at];
     assert_eq!((kept.slot, kept.header.as_slice()), (slot, &slot.to_le_bytes()[..]));
-    let read = kept.read(disk, |_, bytes| bytes.to_vec()).unwrap();
-    assert!(read.iter().eq(state.iter().map(|(_, bytes)| bytes)), "the state of slot {slot} is another one");
+    let read = kept.read(disk, <[u8]>::to_vec).unwrap();
+    assert!(
+        read.iter().eq(state.iter().flatten().map(|(_, bytes)| bytes)),
+        "the state of slot {slot} is another one"
+    );
 }
 
 /// Damages every chunk file in turn. Each damage must cost one checkpoint and leave the other.
@@ -126,7 +138,33 @@ fn opening_reads_the_state_once() {
     let (_, found) = Store::open(disk.clone(), config(), &OWNER).unwrap();
     assert!(found.chunks.into_iter().eq((1..501).map(|number| chunk(number).1)));
     let read = disk.read_bytes() - before;
-    assert!(read < 550 * CHUNK_BYTES, "{read} bytes");
+    assert!(read < 550 * (CHUNK_BYTES + ENTRY_BYTES), "{read} bytes");
+}
+
+#[test]
+fn a_start_and_a_small_change_of_a_large_state_read_little_of_it() {
+    let (disk, mut writer) = begin();
+    (1..=2).for_each(|slot| drop(keep(&mut writer, slot, &state(0..5000))));
+    let (before, config) = (disk.read_bytes(), StoreConfig { verified_bytes_max: 1 << 20, ..config() });
+    let (store, _) = Store::reopen(disk.clone(), config, &OWNER, |_, _| Ok(vec![()])).unwrap();
+    let next = state((0..5000).map(|number| if number == 77 { 9999 } else { number }));
+    let kept = keep(&mut store.checkpoint_writer(disk.clone()), 3, &next);
+    let read = disk.read_bytes() - before;
+    // The three tables have 84 kB each.
+    assert!(read < 300_000 && kept.written_bytes == CHUNK_BYTES as u64, "{read} bytes, {kept:?}");
+    assert_is(&open(&disk).1, &disk, 0, 3, &next);
+}
+
+#[test]
+fn a_damaged_list_of_the_base_is_replaced_with_all_else() {
+    let (disk, mut writer) = begin();
+    (1..=2).for_each(|slot| drop(keep(&mut writer, slot, &state(0..50))));
+    let list = open(&disk).1.checkpoints[1].sections().unwrap()[9].list;
+    let name = format!("ck-{:016}", list.file);
+    disk.0.borrow_mut().get_mut(&name).unwrap()[usize::try_from(list.offset).unwrap() + 9] ^= 1;
+    let kept = writer.keep(3, &3_u64.to_le_bytes(), &state(0..49)).unwrap();
+    assert_eq!((kept.written_bytes, kept.repaired.unwrap().file), (49 * CHUNK_BYTES as u64, name));
+    assert_share_nothing(&disk, (3, &state(0..49)), (2, &state(0..50)));
 }
 
 #[test]
@@ -184,7 +222,7 @@ fn however_long_a_state_changes_its_files_are_bounded_and_so_is_what_is_written(
         written += if slot > 2 { kept.written_bytes } else { 0 };
         let files = disk.list().unwrap().into_iter().filter(|file| file.name.starts_with("ck-"));
         let bytes: Vec<u64> = files.map(|file| file.bytes - 512).collect();
-        let chains = slot.min(2) * numbers.len() as u64 * (CHUNK_BYTES as u64 + 40);
+        let chains = slot.min(2) * numbers.len() as u64 * (CHUNK_BYTES + ENTRY_BYTES + 2) as u64;
         assert!(bytes.iter().sum::<u64>() <= 2 * chains, "slot {slot}: {bytes:?}");
         assert!(bytes.len() <= 2 * config().chunk_files_max, "slot {slot}: {} files", bytes.len());
     }
@@ -198,20 +236,20 @@ fn however_long_a_state_changes_its_files_are_bounded_and_so_is_what_is_written(
 /// A state that becomes urgent once so many chunks are written.
 struct Urgent(State, Cell<usize>);
 
-impl Chunks for Urgent {
+impl Sections for Urgent {
     fn count(&self) -> usize {
-        self.0.count()
+        Sections::count(&self.0)
     }
 
-    fn name(&self, index: usize) -> ChunkName {
-        self.0.name(index)
+    fn name(&self, section: usize) -> Name {
+        self.0.name(section)
     }
 
-    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
-        self.0.bytes(index)
+    fn chunks(&self, section: usize) -> Vec<GivenChunk<'_>> {
+        Sections::chunks(&self.0, section)
     }
 
-    fn is_sound(&self, _: usize, _: &[u8]) -> bool {
+    fn is_sound(&self, _: &Name, _: &[u8]) -> bool {
         self.1.set(self.1.get().saturating_sub(1));
         true
     }
@@ -250,11 +288,16 @@ fn what_rots_between_starts_is_found_and_written_again() {
         next(&mut writer);
     }
     for _ in 0..20 {
-        let rotten = names(&disk, "ck-").remove(0);
-        damage(&disk, &rotten);
-        // Two passes over the files of one of the two chains. Each checkpoint adds a file meanwhile.
-        let mut rounds = 4 * names(&disk, "ck-").len();
-        while names(&disk, "ck-").contains(&rotten) {
+        // The oldest chunk that the newest checkpoint needs.
+        let newest = smr_store::checkpoints(disk.clone()).unwrap().remove(0);
+        let entries = |section: &StoredSection| section.read_list(&disk).unwrap();
+        let spot = newest.sections().unwrap().iter().flat_map(entries).map(|it| it.spot).min().unwrap();
+        let rotten = format!("ck-{:016}", spot.file);
+        disk.0.borrow_mut().get_mut(&rotten).unwrap()[usize::try_from(spot.offset).unwrap()] ^= 1;
+        // One pass over the twelve sections of one of the two chains.
+        let mut rounds = 2 * 12;
+        let is_damaged = |found: FoundCheckpoint| found.verify(&disk).is_err();
+        while smr_store::checkpoints(disk.clone()).unwrap().into_iter().any(is_damaged) {
             let (_, kept, _) = next(&mut writer);
             let is_named = kept.repaired.is_none_or(|damage| damage.file == rotten);
             assert!(is_named && rounds > 0, "{rotten} is still there");
@@ -266,6 +309,31 @@ fn what_rots_between_starts_is_found_and_written_again() {
     let (_, found) = open(&disk);
     assert_eq!(found.skipped, []);
     assert_is(&found, &disk, 0, slot, &state);
+}
+
+#[test]
+fn a_scrub_repairs_each_chain_from_the_other_and_leaves_the_rest_to_the_next_checkpoint() {
+    let (disk, mut writer) = begin();
+    let states = [state(0..50), state((0..49).chain([99]))];
+    (1..).zip(&states).for_each(|(slot, state)| drop(keep(&mut writer, slot, state)));
+    let spoil = |found: &FoundCheckpoint, chunk: usize| {
+        let list = found.sections().unwrap()[chunk / SECTION_CHUNKS].read_list(&disk).unwrap();
+        let spot = list[chunk % SECTION_CHUNKS].spot;
+        disk.clone().write(&format!("ck-{:016}", spot.file), spot.offset, b"rot").unwrap();
+    };
+    let [newer, older] = &open(&disk).1.checkpoints[..] else { panic!("two checkpoints") };
+    (0..40).for_each(|chunk| spoil([newer, older][chunk % 2], chunk));
+    spoil(older, 49);
+    let found = Vec::from_iter((7..10).flat_map(|part| writer.scrub(part, 3)).map(|it| it.is_repaired));
+    assert_eq!((found.len(), found.iter().filter(|is_repaired| !**is_repaired).count()), (17, 1));
+    assert!(newer.verify(&disk).is_ok() && older.verify(&disk).is_err());
+    keep(&mut writer, 3, &states[0]);
+    assert_share_nothing(&disk, (3, &states[0]), (2, &states[1]));
+    let (table, file) = (names(&disk, "cp-").remove(0), names(&disk, "ck-").pop().unwrap());
+    for name in [&table, &file] {
+        disk.clone().write(name, 0, b"rot").unwrap();
+    }
+    assert_eq!(Vec::from_iter(writer.scrub(0, 3).into_iter().map(|it| it.damage.file)), [table, file]);
 }
 
 #[test]
@@ -342,7 +410,7 @@ fn chunks_of_any_size_are_read_as_they_were() {
     let sizes = [0, 1, 3 << 20, 5, 1 << 20, (1 << 20) - 1, 0, 4 << 20];
     let any = |first: u8| -> State {
         let sized = |number: u8| vec![number; sizes[usize::from(number) % sizes.len()]];
-        (first..).take(sizes.len()).map(|number| ([number; 32], sized(number))).collect()
+        vec![(first..).take(sizes.len()).map(|number| ([number; 32], sized(number))).collect()]
     };
     keep(&mut writer, 1, &State::new());
     keep(&mut writer, 2, &any(0));
@@ -361,7 +429,7 @@ fn what_cannot_be_read_for_a_moment_is_not_lost() {
     Store::open(disk.clone(), config(), &OWNER).unwrap().0.prune(pruned, &[b"head"]).unwrap();
     for prefix in ["cp-", "ck-"] {
         disk.fails_to_read(Some(prefix));
-        let refused = Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).err().unwrap();
+        let refused = Store::reopen(disk.clone(), config(), &OWNER, verify).err().unwrap();
         assert!(matches!(refused, OpenError::Store(StoreError::Io { .. })), "{refused}");
     }
     disk.fails_to_read(None);
@@ -372,7 +440,7 @@ fn what_cannot_be_read_for_a_moment_is_not_lost() {
 fn where_a_log_has_to_be_none_is_begun() {
     let disk = Memory::default();
     let reopen =
-        || Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).map(|(_, found)| found.checkpoints.len());
+        || Store::reopen(disk.clone(), config(), &OWNER, verify).map(|(_, found)| found.checkpoints.len());
     assert!(matches!(reopen(), Err(OpenError::Damaged(_))));
     assert!(disk.0.borrow().is_empty());
     let (mut writer, _) = open(&disk);

@@ -23,7 +23,7 @@ fn stored() -> Memory {
     }
     let mut writer = store.checkpoint_writer(disk.clone());
     for slot in [1, 2] {
-        writer.keep(slot, b"", &vec![([1; 32], &b"state"[..])]).unwrap();
+        writer.keep(slot, b"", &vec![vec![([1; 32], &b"state"[..])]]).unwrap();
     }
     store.close().unwrap();
     disk

@@ -1,6 +1,6 @@
 //! An erasure removes old records and dead chunks, in small steps that each leave a complete store.
 
-use smr_store::{ChunkName, Store, StoreConfig};
+use smr_store::{Name, Store, StoreConfig};
 
 use crate::common::Memory;
 
@@ -13,12 +13,14 @@ fn config() -> StoreConfig {
     StoreConfig { segment_bytes: 8 << 10, record_bytes_max: 2048, chunk_file_bytes: FILE_BYTES, ..config }
 }
 
-/// Ten files. Each of the first five has a secret chunk, until that is deleted.
-fn state(is_deleted: bool) -> Vec<(ChunkName, Vec<u8>)> {
+/// Ten sections, and as many files. Each of the first five has a secret chunk, until that is deleted.
+fn state(is_deleted: bool) -> Vec<Vec<(Name, Vec<u8>)>> {
     let is_secret = |index: &u8| *index < 50 && index.is_multiple_of(10);
     let chunk =
         |index| ([index; 32], if is_secret(&index) { b"secret" } else { b"public" }.repeat(CHUNK_BYTES / 6));
-    (0..100).filter(|index| !(is_deleted && is_secret(index))).map(chunk).collect()
+    let section =
+        |first| (first..first + 10).filter(|index| !(is_deleted && is_secret(index))).map(chunk).collect();
+    (0..100).step_by(10).map(section).collect()
 }
 
 fn has_secret(disk: &Memory, kind: &str) -> bool {
@@ -49,7 +51,7 @@ fn an_erasure_rewrites_only_files_with_dead_chunks_and_few_at_a_time() {
     assert!(written.iter().all(|bytes| *bytes < 2 * FILE_BYTES), "{written:?}");
     assert_eq!(written.iter().sum::<u64>(), 2 * 5 * 9 * CHUNK_BYTES as u64);
 
-    let (mut store, _) = Store::reopen(disk.clone(), config(), &OWNER, |_, _| ()).unwrap();
+    let (mut store, _) = Store::reopen(disk.clone(), config(), &OWNER, |_, _| Ok(vec![()])).unwrap();
     let mut writer = store.checkpoint_writer(disk);
     assert_eq!(writer.erase(3, store.erase(3).unwrap()).unwrap(), 0, "a restart does not repeat it");
     assert!(writer.erase(29, store.erase(29).unwrap()).unwrap() > 0);

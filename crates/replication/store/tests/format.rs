@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use smr_store::{ChunkName, OpenError, Store, StoreConfig, StoreError};
+use smr_store::{Name, OpenError, Store, StoreConfig, StoreError};
 use smr_wire_fuzz::pins::Pins;
 
 use crate::common::Memory;
@@ -16,7 +16,7 @@ fn small() -> StoreConfig {
         buffer_bytes_max: 2000,
         segments_max: 3,
         chunk_bytes_max: 100,
-        chunks_max: 2,
+        sections_max: 2,
         ..StoreConfig::with_salt(0x5a17)
     }
 }
@@ -25,10 +25,10 @@ fn open() -> Store<Memory> {
     Store::open(Memory::default(), small(), &OWNER).unwrap().0
 }
 
-/// The name of each chunk consists of its first bytes.
-fn chunks(of: &[&[u8]]) -> Vec<(ChunkName, Vec<u8>)> {
+/// A section for each chunk, whose name consists of its first bytes.
+fn chunks(of: &[&[u8]]) -> Vec<Vec<(Name, Vec<u8>)>> {
     let name = |chunk: &[u8]| std::array::from_fn(|at| chunk.get(at).copied().unwrap_or_default());
-    of.iter().map(|chunk| (name(chunk), chunk.to_vec())).collect()
+    of.iter().map(|chunk| vec![(name(chunk), chunk.to_vec())]).collect()
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn what_is_too_large_is_refused_and_the_log_continues() {
     assert!(matches!(checkpoints.keep(1, &[0; 101], &chunks(&[b""])), Err(StoreError::TooLarge { .. })));
     assert!(matches!(
         checkpoints.keep(1, b"", &chunks(&[b"", b"", b""])),
-        Err(StoreError::TooManyChunks { chunks_max: 2 })
+        Err(StoreError::TooManySections { sections_max: 2 })
     ));
     let refused = checkpoints.keep(1, b"", &chunks(&[&[0; 101]]));
     assert!(matches!(refused, Err(StoreError::TooLarge { what: "chunk", .. })));
@@ -103,7 +103,7 @@ fn limits_that_contradict_each_other_are_refused() {
         StoreConfig { spares_max: 17, ..small() },
         StoreConfig { checkpoints_kept: 1, ..small() },
         StoreConfig { chunk_bytes_max: 0, ..small() },
-        StoreConfig { chunks_max: u32::MAX, ..small() },
+        StoreConfig { sections_max: u32::MAX, ..small() },
         StoreConfig { chunk_file_bytes: 0, ..small() },
         StoreConfig { chunk_files_max: 31, ..small() },
     ];

@@ -474,8 +474,8 @@ const EXPIRED: &str = "nothing was executed. It may have waited for another comm
 const FORBIDDEN: &str = "[access] in the description of the service says what its clients may do: --key FILE calls it as one of them";
 
 /// Help for a command that was refused for the size of the state.
-const STATE_FULL: &str = "delete data, or raise `state_bytes_max` in [settings] of the description; commands that \
-    only read or that free space still run";
+const STATE_FULL: &str = "delete data, or raise `state_bytes_max` in [settings] of the description, or enlarge \
+    the disks if they set the limit; commands that only read or that free space still run";
 
 /// Explains a failed call to the service `name`, with advice.
 fn explain(failure: &Failure, name: &str) -> Trouble {

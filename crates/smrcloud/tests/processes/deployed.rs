@@ -270,6 +270,16 @@ impl Drop for Deployed {
     }
 }
 
+/// As `STOP`, for a process that may be ending by itself.
+pub(crate) fn stop_unless_ended(pid: u32) {
+    let process = Pid::from_raw(i32::try_from(pid).expect("small")).expect("a process's number");
+    let (is_signalled, began) = (kill_process(process, Signal::STOP).is_ok(), Instant::now());
+    while is_signalled && proc_field(pid, "State").is_some_and(|state| !state.starts_with(['T', 'Z', 'X'])) {
+        assert!(began.elapsed() < DEADLINE, "process {pid} does not stop");
+        std::thread::sleep(POLL);
+    }
+}
+
 /// Waits for the effect of `STOP`. On a busy machine, the other threads still work until one has taken it.
 pub(crate) fn signal(pid: u32, signal: Signal) {
     let process = Pid::from_raw(i32::try_from(pid).expect("small")).expect("a process's number");

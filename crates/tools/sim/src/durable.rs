@@ -1,13 +1,14 @@
 //! The disk of a simulated machine, with the store of production, and the effects that wait for a disk sync.
 
-use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::{Effect, Found, Gate, Snapshot};
 use smr_state::Chunk;
-use smr_store::{CheckpointWriter, ChunkName, Chunks, Disk, OpenError, Store, StoreConfig, StoreError};
+use smr_store::{
+    CheckpointWriter, Disk, GivenChunk, Name, Note, OpenError, Sections, Store, StoreConfig, StoreError,
+};
 use smr_wire::Slot;
 
 use crate::disk::SimDisk;
@@ -50,36 +51,35 @@ enum Flips {
 /// A state that is being written.
 struct State<'a> {
     image: &'a Snapshot,
-    /// A damaged chunk, with its index.
-    flipped: Option<(usize, Chunk)>,
+    /// Selects a section, one of its chunks, and the bit that has flipped in it.
+    flip: Option<usize>,
 }
 
-impl State<'_> {
-    fn chunk(&self, index: usize) -> &Chunk {
-        let flipped = self.flipped.as_ref().filter(|(place, _)| *place == index);
-        flipped.map_or_else(|| self.image.nth_chunk(index), |(_, chunk)| chunk)
-    }
-}
-
-impl Chunks for State<'_> {
+impl Sections for State<'_> {
     fn count(&self) -> usize {
-        self.image.chunk_count()
+        self.image.sections().len()
     }
 
-    fn name(&self, index: usize) -> ChunkName {
-        self.chunk(index).digest().0
+    fn name(&self, section: usize) -> Name {
+        self.image.sections()[section].digest().0
     }
 
-    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
-        self.chunk(index).bytes().to_vec().into()
+    fn chunks(&self, section: usize) -> Vec<GivenChunk<'_>> {
+        let mut chunks = self.image.sections()[section].chunks();
+        if let Some(draw) = self.flip.filter(|draw| draw % self.count() == section) {
+            let place = draw / 3 % chunks.len();
+            chunks[place] = chunks[place].flipped(draw / 7);
+        }
+        let given = |chunk: Chunk| GivenChunk {
+            name: chunk.digest().0,
+            size: chunk.size(),
+            read: Box::new(move || (chunk.bytes().to_vec().into(), Note::default())),
+        };
+        chunks.into_iter().map(given).collect()
     }
 
-    fn size(&self, index: usize) -> usize {
-        self.chunk(index).size()
-    }
-
-    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
-        self.chunk(index).matches(bytes)
+    fn is_sound(&self, name: &Name, bytes: &[u8]) -> bool {
+        Chunk::digest_of(bytes).0 == *name
     }
 }
 
@@ -103,7 +103,9 @@ fn config(incarnation: u64) -> StoreConfig {
 fn open(disk: SimDisk, incarnation: u64) -> Result<(Durable, smr_store::Found), OpenError> {
     let (store, found) = match incarnation {
         1 => Store::open(disk.clone(), config(incarnation), &OWNER)?,
-        _ => Store::reopen(disk.clone(), config(incarnation), &OWNER, |_, bytes| bytes.to_vec())?,
+        _ => Store::reopen(disk.clone(), config(incarnation), &OWNER, |disk, found| {
+            found.read(disk, <[u8]>::to_vec)
+        })?,
     };
     let states = store.checkpoint_writer(disk.clone());
     let gate = Gate::default();
@@ -193,16 +195,14 @@ impl Durable {
         certificate: &CheckpointCertificate,
         image: &Snapshot,
     ) -> Result<(), String> {
-        let flipped = if let Flips::Next(draw) = self.flips {
+        let flip = if let Flips::Next(draw) = self.flips {
             self.flips = Flips::Done;
-            let draw = usize::try_from(draw >> 8).expect("fewer than 64 bits");
-            let place = draw % image.chunk_count();
-            Some((place, image.nth_chunk(place).flipped(draw / 7)))
+            Some(usize::try_from(draw >> 8).expect("fewer than 64 bits"))
         } else {
             None
         };
         let (slot, header) = (certificate.checkpoint.slot.0, image.header(certificate));
-        match self.states.keep(slot, &header, &State { image, flipped }) {
+        match self.states.keep(slot, &header, &State { image, flip }) {
             Err(error @ StoreError::Unsound { .. }) => Err(error.to_string()),
             kept => {
                 kept.expect("there is room");
@@ -276,7 +276,7 @@ impl Durable {
         let read = |bytes: &Vec<u8>| smr_wire::decode(bytes, bytes.len()).expect("it was written here");
         let records = found.records.iter().map(read).collect();
         let state = |kept: &smr_store::FoundCheckpoint| {
-            Snapshot::of_kept(&kept.header, found.chunks.into_iter().map(Chunk::new).collect())
+            Snapshot::of_kept(&kept.header, &Vec::from_iter(found.chunks.into_iter().map(Chunk::new)))
                 .expect("it was certified")
         };
         let checkpoint = found.checkpoints.first().map(state);

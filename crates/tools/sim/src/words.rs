@@ -580,6 +580,7 @@ fn system(command: &SystemCommand) -> String {
         },
         SystemCommand::Adopt { .. } => "offers its state to all".to_owned(),
         SystemCommand::Repair { last } => format!("asks for a later checkpoint than s{last}"),
+        SystemCommand::Room { bytes, .. } => format!("reports the room on its disk: {bytes:?}"),
         SystemCommand::Resized { last } => format!("finds the size of the state after s{last} outdated"),
         SystemCommand::Renew { .. } => "renews the contacts' certificate".into(),
     }

@@ -251,6 +251,11 @@ impl World {
         }
     }
 
+    /// A replica learns that its store may have so many bytes.
+    pub fn resize_disk(&mut self, machine: usize, bytes: u64) {
+        self.plan(self.now_us, SimEvent::Event { machine, event: Event::Disk { bytes } });
+    }
+
     /// The administrator orders other agreed settings.
     pub fn agree_on(&mut self, agreed: AgreedSettings) {
         let order = NewSettings::sign(&self.administrator, self.group.service, agreed);

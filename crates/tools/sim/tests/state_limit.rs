@@ -80,6 +80,33 @@ fn a_full_service_reads_and_deletes_and_then_writes_again() {
 }
 
 #[test]
+fn small_disks_limit_the_state_once_they_are_more_than_may_fail_and_until_they_grow() {
+    for protocol in [Paxos, Pbft] {
+        let mut world = service(protocol);
+        world.resize_disk(0, 8);
+        pass(&mut world, 3 * SECOND_US);
+        assert_eq!((call(&mut world, "put a 1"), world.status(1).state_room), ("ok".to_owned(), None));
+        world.resize_disk(1, 8 * LIMIT);
+        pass(&mut world, 3 * SECOND_US);
+        // A replica votes once in a period, so the second checkpoint waits for the next one.
+        let stored = (0..9).position(|key| {
+            pass(&mut world, SECOND_US);
+            call(&mut world, &format!("put k{key} {}", "v".repeat(200))) == NEVER
+        });
+        assert_eq!((stored, world.status(0).state_room), (Some(5), Some(LIMIT)), "{protocol}");
+        world.schedule(world.now_us(), Fault::Crash(world.size() - 1, SECOND_US / 10));
+        assert_eq!(call(&mut world, "get k0").len(), 200);
+        assert_eq!(call(&mut world, "delete a"), "ok");
+        assert_eq!(call(&mut world, "put a 2"), NEVER, "{protocol}");
+        catch_up(&mut world);
+        assert_eq!(world.status(world.size() - 1).state_room, Some(LIMIT));
+        world.resize_disk(1, 1 << 40);
+        run_until(&mut world, "no limit", |world| world.status(0).state_room.is_none());
+        assert_eq!(call(&mut world, "put a 3"), "ok", "{protocol}");
+    }
+}
+
+#[test]
 fn a_replica_refuses_alike_after_a_restart_and_after_a_transfer() {
     for protocol in [Paxos, Pbft] {
         let mut world = service(protocol);

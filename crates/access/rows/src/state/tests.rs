@@ -36,7 +36,7 @@ impl Memory {
     }
 
     pub(crate) fn of(sections: Vec<Section>) -> Memory {
-        let lengths = sections.iter().map(|it| u8::try_from(it.chunks().len()).unwrap()).collect();
+        let lengths = sections.iter().map(|it| u8::try_from(it.count()).unwrap()).collect();
         Memory { sections, lengths, reads_left: usize::MAX }
     }
 

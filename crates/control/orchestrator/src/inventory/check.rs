@@ -70,9 +70,9 @@ pub struct Duty {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DutyKind {
-    /// The state exceeds `state_bytes_max`, so the service refuses writes.
+    /// The state exceeds its limit, so the service refuses writes.
     StateFull,
-    /// The state has reached 80 % of `state_bytes_max`.
+    /// The state has reached 80 % of its limit.
     StateNearlyFull,
     /// A replica has used 80 % of its memory, or has run out of it.
     MemoryLow,

@@ -1,4 +1,4 @@
-//! How near the state is to `state_bytes_max`, and the replicas to the end of their memory.
+//! How near the state is to its limit, and the replicas to the end of their memory.
 
 use std::fmt;
 
@@ -71,27 +71,23 @@ pub(crate) fn shortages(blueprint: &Blueprint, replicas: &[ReplicaHealth]) -> im
 
 impl Shortage {
     pub(crate) fn advice(&self) -> String {
-        const RAISE: &str = "Delete data, or raise the setting if the replicas have the memory.";
-        const LIMIT: &str = "`state_bytes_max` in [settings] refuses writes before the memory runs out.";
+        const RAISE: &str = "The limit is `state_bytes_max`, or what the disks can hold. Delete data, or raise the lower one.";
+        const MEMORY: &str = "Add memory, or lower `cache_bytes` in [settings].";
         let named = |replicas| names(replicas).unwrap_or_default();
         match self {
             Shortage::StateNearLimit => format!(
-                "The state has reached {WARNING_PERCENT} % of `state_bytes_max`, beyond which the service refuses \
-                 writes. {RAISE}"
+                "The state has reached {WARNING_PERCENT} % of its limit, beyond which the service refuses writes. \
+                 {RAISE}"
             ),
             Shortage::StateFull => format!(
-                "The state exceeds `state_bytes_max`, so the service refuses commands unless they only read or \
-                 free space. {RAISE}"
+                "The state exceeds its limit, so the service refuses commands unless they only read or free \
+                 space. {RAISE}"
             ),
             Shortage::MemoryLow(replicas) => format!(
-                "{} will soon run out of memory: {WARNING_PERCENT} % are in use. Add memory, or delete data. {LIMIT}",
+                "{} will soon run out of memory: {WARNING_PERCENT} % are in use. {MEMORY}",
                 named(replicas)
             ),
-            Shortage::OutOfMemory(replicas) => format!(
-                "{} ran out of memory. A replica needs up to three times the size of the state, so add \
-                 memory. {LIMIT}",
-                named(replicas)
-            ),
+            Shortage::OutOfMemory(replicas) => format!("{} ran out of memory. {MEMORY}", named(replicas)),
         }
     }
 }

@@ -105,7 +105,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) fn section(&mut self, section: &Section) -> io::Result<()> {
-        number(&mut self.file, u32::try_from(section.chunks().len()).expect("a section has few chunks"))?;
+        number(&mut self.file, u32::try_from(section.count()).expect("a section has few chunks"))?;
         section.chunks().iter().try_for_each(|chunk| part(&mut self.file, &chunk.bytes()))
     }
 
@@ -353,7 +353,7 @@ fn read_sections(file: &mut impl Read, mut memory_bytes: u64) -> io::Result<Vec<
             memory_bytes = left.ok_or(io::ErrorKind::OutOfMemory)?;
             Ok(Chunk::new(part))
         });
-        sections.push(Section::new(chunks.collect::<io::Result<_>>()?));
+        sections.push(Section::new(&chunks.collect::<io::Result<Vec<_>>>()?));
     }
     Ok(sections)
 }

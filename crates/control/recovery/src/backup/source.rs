@@ -224,7 +224,7 @@ impl Sources {
         }
         let mut lengths = Vec::new();
         let count = |section: &Section, _| {
-            lengths.push(u8::try_from(section.chunks().len()).expect("a section has few chunks"));
+            lengths.push(u8::try_from(section.count()).expect("a section has few chunks"));
             Ok::<(), BackupError>(())
         };
         self.copy(offer, count).await.map(|()| lengths)
@@ -298,7 +298,7 @@ async fn sections(client: &mut Client, first: u32, leaves: &[Digest]) -> Result<
             if begun.len() < of {
                 break;
             }
-            let section = Section::new(std::mem::take(&mut begun));
+            let section = Section::new(&std::mem::take(&mut begun));
             if section.digest() != leaves[whole.len()] {
                 return Err(wrong());
             }

@@ -25,7 +25,7 @@ impl Converted {
                 chunks.extend(read);
             }
             chunks.truncate(length);
-            sections.push(Section::new(chunks));
+            sections.push(Section::new(&chunks));
         }
         let state = smr_migrate::snapshot(Snapshot::of_sections(sections), genesis);
         let state = state.map_err(|why| ReadError::System(why.to_string()))?;

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::layout::{Change, Layout};
+use super::changes::Changes;
+use super::layout::Layout;
 use crate::changed_rows::changed_rows;
 use crate::index_definition::IndexError;
 use crate::migration_report::counted;
@@ -19,7 +20,6 @@ const NAMED_MAX: usize = 3;
 /// The last pass of one index.
 #[derive(Default)]
 pub(super) struct Build {
-    /// Keeps its blocks and pages unchanged, and their addresses in use.
     rows: Vec<Tree>,
     layout: Layout,
     pub(super) entries: Tree,
@@ -33,13 +33,14 @@ impl Build {
     /// The entries for the stripes in `rows`. These may be of different moments, or of a slot that the log
     /// will abort. So no row fails a pass.
     pub(super) fn pass(&mut self, index: &Indexed, rows: &[Tree]) -> Tree {
-        let changes = self.changes(index, rows);
-        self.entries = self.layout.apply(&changes);
+        let mut changes = self.changes(index, rows);
+        self.entries = self.layout.apply(changes.sorted());
         if index.definition.is_unique {
             let is_duplicate = |fields: &[u8]| rows_with(&self.entries, fields).nth(1).is_some();
-            let added = changes.iter().filter_map(|(key, value)| exclusive_fields(key, value.as_ref()?));
+            let added =
+                changes.sorted().filter_map(|(key, value)| Some(exclusive_fields(&key, &value?)?.to_vec()));
             self.duplicates.retain(|fields| is_duplicate(fields));
-            self.duplicates.extend(added.filter(|fields| is_duplicate(fields)).map(<[u8]>::to_vec));
+            self.duplicates.extend(added.filter(|fields| is_duplicate(fields)));
         }
         self.entries.clone()
     }
@@ -67,9 +68,9 @@ impl Build {
         ))
     }
 
-    /// The changes of entries since the last pass, sorted.
-    fn changes(&mut self, index: &Indexed, rows: &[Tree]) -> Vec<Change> {
-        let (before, mut changes) = (std::mem::replace(&mut self.rows, rows.to_vec()), Vec::new());
+    /// The changes of entries since the last pass.
+    fn changes(&mut self, index: &Indexed, rows: &[Tree]) -> Changes {
+        let (before, mut changes) = (std::mem::replace(&mut self.rows, rows.to_vec()), Changes::default());
         for rows in changed_rows([&before, rows]) {
             let key = rows.iter().flatten().next().expect("one copy has the row").key();
             let [old, new] = rows.each_ref().map(|row| index.entry(key, row.as_ref().map(Row::value)));
@@ -78,11 +79,10 @@ impl Build {
                 Err(error) => self.refused.insert(key.to_vec(), error.clone()),
             };
             if old != new {
-                changes.extend(old.ok().flatten().map(|old| (old.key, None)));
-                changes.extend(new.ok().flatten().map(|new| (new.key, Some(new.value))));
+                old.into_iter().flatten().for_each(|old| changes.push((old.key, None)));
+                new.into_iter().flatten().for_each(|new| changes.push((new.key, Some(new.value))));
             }
         }
-        changes.sort_unstable();
         changes
     }
 }
@@ -94,13 +94,9 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
     use super::*;
+    use crate::cache::{Cache, InMemory};
     use crate::changed_rows::unshared;
-    use crate::page::Page;
-    use crate::{State, Table};
-
-    fn pages(tree: &Tree) -> Vec<&Arc<Page>> {
-        tree.shared_blocks().iter().flat_map(|block| block.pages().iter()).collect()
-    }
+    use crate::{Chunk, State, Table};
 
     #[test]
     fn a_later_pass_costs_only_its_changes_and_gives_the_result_of_a_first_one() {
@@ -129,11 +125,9 @@ mod tests {
             CALLS.store(0, Relaxed);
             let (later, mut fresh) = (build.pass(index, &rows), Build::default());
             assert!(CALLS.load(Relaxed) <= 2 * writes);
-            assert!(unshared([pages(&before), pages(&later)])[1].len() <= 20 * writes);
+            assert!(unshared(Some(&later), Some(&before)).count() <= 20 * writes);
             let first = fresh.pass(index, &rows);
-            assert!(
-                pages(&later).iter().map(|it| it.digest()).eq(pages(&first).iter().map(|it| it.digest()))
-            );
+            assert!(later.pages().map(|it| it.digest()).eq(first.pages().map(|it| it.digest())));
             assert_eq!((later.blocks(), &build.refused), (first.blocks(), &fresh.refused));
             assert_eq!(build.duplicates, fresh.duplicates);
             // Replicas of different releases must build the same blocks.
@@ -149,10 +143,22 @@ mod tests {
                 all.filter_map(|it| Some(index.entry(it.key(), Some(it.value())).ok()??.key)),
             );
             assert!(later.from(Bound::Unbounded).map(|row| row.key().to_vec()).eq(keys));
-            let owned = Vec::from_iter(pages(&later).into_iter().cloned());
+            let owned = Vec::from_iter(later.pages().map(Chunk::of_page));
             let restored = index.entries.check(&owned, &[later.blocks()]).unwrap().remove(0);
             assert_eq!((restored.load(), restored.page_bytes()), (later.load(), later.page_bytes()));
             before = later;
         }
+    }
+
+    #[test]
+    fn a_build_keeps_no_page_beyond_the_cache() {
+        let mut state = State::new();
+        let table: Table<u32, u32> = state.table("t");
+        state.unique_index(&table, "i", |_, value| Some(format!("{:x<300}", value.reverse_bits())));
+        let cache = Cache::new(Arc::new(InMemory), 64 << 10);
+        let (_entered, mut rows, mut build) = (cache.enter(), Tree::default(), Build::default());
+        (0..8000_u32).for_each(|row| rows.set(&row.to_be_bytes(), &row.to_le_bytes()));
+        assert_eq!(build.pass(&state.indexes[0], &[rows]).load().entries, 8000);
+        assert!(cache.bytes() <= cache.bytes_max(), "{cache:?}");
     }
 }

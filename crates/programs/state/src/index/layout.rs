@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
+use super::changes::Change;
 use crate::frame::{Frame, PAGE_BYTES_MAX};
-use crate::load::Load;
 use crate::page::Page;
 use crate::tree::{BLOCK_PAGES_MAX, Tree};
 use crate::writes::hashed;
@@ -20,53 +20,53 @@ const SEGMENT_BYTES: u64 = PAGE_BYTES_MAX as u64 / 2;
 /// The same for a group. It is a multiple, so that each group begins with a segment.
 const GROUP_BYTES: u64 = SEGMENT_BYTES * BLOCK_PAGES_MAX as u64 / 2;
 
-/// Both maps are by first key. The empty key stands for the entries before the first beginning.
+/// Most changes that are applied at once. Each may need the pages of two groups.
+const APPLIED_MAX: usize = 512;
+
+/// By first key. The empty key stands for the entries before the first beginning.
 #[derive(Default)]
 pub(super) struct Layout {
-    segments: BTreeMap<Vec<u8>, (Vec<Arc<Page>>, Load)>,
     groups: BTreeMap<Vec<u8>, Tree>,
 }
 
-/// A key with its new value. `None` removes the entry.
-pub(super) type Change = (Vec<u8>, Option<[u8; 2]>);
+/// The pages of some segments, by first key as the groups are.
+type Segments = BTreeMap<Vec<u8>, Vec<Arc<Page>>>;
 
 impl Layout {
-    /// Applies changes of different keys, and returns the whole tree.
-    pub(super) fn apply(&mut self, changes: &[Change]) -> Tree {
-        let mut touched = around(&self.segments, changes.iter().map(|(key, _)| key));
-        let pages: Vec<_> = touched
-            .iter()
-            .filter_map(|it| self.segments.remove(it))
-            .flat_map(|it| it.0)
-            .map(|page| page.peek())
-            .collect();
-        for entries in merged(&pages, changes).chunk_by(|_, (next, _)| !begins(next, SEGMENT_BYTES)) {
-            let first = Some(entries[0].0).filter(|key| begins(key, SEGMENT_BYTES)).unwrap_or_default();
-            let load = entries.iter().map(|(key, value)| Load::of(key, Some(value))).sum();
-            self.segments.insert(first.to_vec(), (Page::all_of(entries), load));
-            touched.insert(first.to_vec());
+    /// Applies ascending changes of different keys, and returns the whole tree.
+    pub(super) fn apply(&mut self, changes: impl Iterator<Item = Change>) -> Tree {
+        let mut changes = changes.peekable();
+        while changes.peek().is_some() {
+            self.apply_some(&Vec::from_iter(changes.by_ref().take(APPLIED_MAX)));
         }
-        self.regroup(&touched);
         Tree::joined(self.groups.values())
     }
 
-    /// Follows the segments that have come, gone or changed.
-    fn regroup(&mut self, touched: &BTreeSet<Vec<u8>>) {
-        self.groups.entry(Vec::new()).or_default();
-        for first in touched.iter().filter(|first| begins(first, GROUP_BYTES)) {
-            match self.segments.contains_key(first) {
-                true => self.groups.insert(first.clone(), Tree::default()),
-                false => self.groups.remove(first),
-            };
+    fn apply_some(&mut self, changes: &[Change]) {
+        let keys = || changes.iter().map(|(key, _)| key);
+        let groups = around(&self.groups, keys()).into_iter().filter_map(|first| self.groups.remove(&first));
+        let pages = Vec::from_iter(groups.flat_map(|group| Vec::from_iter(group.pages())));
+        let segments = parts(&pages, SEGMENT_BYTES, |page| page.first_key());
+        let mut segments: Segments = segments.map(|(first, pages)| (first, pages.to_vec())).collect();
+
+        let touched = around(&segments, keys()).into_iter().filter_map(|first| segments.remove(&first));
+        let frames = Vec::from_iter(touched.flatten().map(|page| page.peek()));
+        for (first, entries) in parts(&merged(&frames, changes), SEGMENT_BYTES, |(key, _)| key) {
+            segments.insert(first, Page::all_of(entries));
         }
-        for first in around(&self.groups, touched.iter()) {
-            let later = self.segments.range(first.clone()..);
-            let own = later.take_while(|(key, _)| **key == first || !begins(key, GROUP_BYTES));
-            let pages: Vec<_> = own.clone().flat_map(|(_, (pages, _))| pages).cloned().collect();
-            let tree = Tree::of_pages(&pages, own.map(|(_, (_, load))| *load).sum());
-            self.groups.insert(first, tree);
+
+        let pages = Vec::from_iter(segments.into_values().flatten());
+        for (first, pages) in parts(&pages, GROUP_BYTES, |page| page.first_key()) {
+            self.groups.insert(first, Tree::of_pages(pages));
         }
     }
+}
+
+/// Splits ascending items where their keys begin a part of `mean_bytes`. Each part comes with its key.
+fn parts<T>(items: &[T], mean_bytes: u64, key: fn(&T) -> &[u8]) -> impl Iterator<Item = (Vec<u8>, &[T])> {
+    items.chunk_by(move |_, next| !begins(key(next), mean_bytes)).map(move |part| {
+        (Some(key(&part[0])).filter(|key| begins(key, mean_bytes)).unwrap_or_default().to_vec(), part)
+    })
 }
 
 /// Whether a key begins a part of `mean_bytes`. The empty key does not.

@@ -81,10 +81,8 @@ impl Pair {
             self.tree(|tree| assert_eq!(tree.get(key).as_deref(), Some(value.as_slice())));
         }
         self.tree(|tree| {
-            let pages = tree.shared_blocks().iter().flat_map(|block| block.pages().iter());
-            assert!(pages.into_iter().all(|page| page.peek().is_well_formed()));
-            let pages = tree.shared_blocks().iter().flat_map(|block| block.pages().iter());
-            let bytes = pages.map(|page| page.len() as u64).sum();
+            assert!(tree.pages().all(|page| page.peek().is_well_formed()));
+            let bytes = tree.pages().map(|page| page.len() as u64).sum();
             assert_eq!((tree.page_bytes(), self.state.page_bytes()), (bytes, bytes));
             assert!(tree.blocks().iter().all(|pages| (1..=BLOCK_PAGES_MAX).contains(&(*pages as usize))));
         });

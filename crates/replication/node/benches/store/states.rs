@@ -1,7 +1,6 @@
 //! Measures a state of 1 GiB in chunks of 4 KiB: writing it as a whole, writing it with 1 % changed, and
 //! opening it. The comparison is a plain file of the same size.
 
-use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::path::Path;
@@ -9,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use smr_crypto::merkle;
 use smr_node::store::files::Files;
-use smr_store::{CheckpointWriter, ChunkName, Chunks, Store, StoreConfig};
+use smr_state::SECTION_CHUNKS_MAX;
+use smr_store::{CheckpointWriter, GivenChunk, Name, Sections, Store, StoreConfig};
 
 const CHUNK_BYTES: usize = 4096;
 
@@ -94,7 +94,7 @@ pub(crate) fn measure(directory: &Path) {
 
 struct State {
     bytes: Vec<u8>,
-    names: Vec<ChunkName>,
+    names: Vec<Name>,
     chance: u64,
 }
 
@@ -106,8 +106,7 @@ impl State {
         state
     }
 
-    /// Changes chunks at random positions. That is the worst case for the tables of a checkpoint, which are
-    /// short if neighbours stay together.
+    /// Changes chunks at random positions. That is the worst case, because each needs a new list.
     fn change(&mut self) {
         for _ in 0..CHANGES {
             let index = usize::try_from(self.draw() >> 33).unwrap() % CHUNKS;
@@ -129,21 +128,24 @@ impl State {
     }
 }
 
-impl Chunks for State {
+impl Sections for State {
     fn count(&self) -> usize {
-        CHUNKS
+        CHUNKS / SECTION_CHUNKS_MAX
     }
 
-    fn name(&self, index: usize) -> ChunkName {
-        self.names[index]
+    fn name(&self, section: usize) -> Name {
+        merkle::leaf(self.names[section * SECTION_CHUNKS_MAX..][..SECTION_CHUNKS_MAX].as_flattened()).0
     }
 
-    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
-        self.bytes[index * CHUNK_BYTES..][..CHUNK_BYTES].into()
+    fn chunks(&self, section: usize) -> Vec<GivenChunk<'_>> {
+        let given = |index| {
+            GivenChunk::of_bytes(self.names[index], &self.bytes[index * CHUNK_BYTES..][..CHUNK_BYTES])
+        };
+        (section * SECTION_CHUNKS_MAX..).take(SECTION_CHUNKS_MAX).map(given).collect()
     }
 
-    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
-        merkle::leaf(bytes).0 == self.names[index]
+    fn is_sound(&self, name: &Name, bytes: &[u8]) -> bool {
+        merkle::leaf(bytes).0 == *name
     }
 }
 

@@ -148,28 +148,29 @@ fn parts(snapshot: &Snapshot, section: u32, chunk: u8) -> Vec<Part> {
     let mut sections = (section..).zip(snapshot.sections().iter().skip(section as usize));
     let Some((_, asked)) = sections.next() else { return Vec::new() };
     let mut room = CHUNKS_BYTES_MAX;
-    let rest = asked.chunks().iter().skip(chunk.into());
-    let fits = |chunk: &&Chunk| {
+    let rest = asked.chunks().into_iter().skip(chunk.into());
+    let fits = |chunk: &Chunk| {
         let is_first = room == CHUNKS_BYTES_MAX;
         let left = room.checked_sub(chunk.size());
         room = left.unwrap_or_default();
         left.is_some() || is_first
     };
-    let chunks: Vec<Chunk> = rest.take_while(fits).cloned().collect();
+    let chunks: Vec<Chunk> = rest.take_while(fits).collect();
     if chunks.is_empty() {
         return Vec::new();
     }
-    let is_complete = usize::from(chunk) + chunks.len() == asked.chunks().len();
+    let is_complete = usize::from(chunk) + chunks.len() == asked.count();
     let part = |section, first, of: &Section, chunks| {
-        let of = u8::try_from(of.chunks().len()).expect("a section has few chunks");
+        let of = u8::try_from(of.count()).expect("a section has few chunks");
         Part { section, first, of, chunks }
     };
     let mut parts = vec![part(section, chunk, asked, chunks)];
     for (number, next) in sections.take_while(|_| is_complete) {
-        let bytes = next.chunks().iter().map(Chunk::size).sum();
-        let Some(left) = room.checked_sub(bytes) else { break };
+        let Some(left) = usize::try_from(next.bytes()).ok().and_then(|bytes| room.checked_sub(bytes)) else {
+            break;
+        };
         room = left;
-        parts.push(part(number, 0, next, next.chunks().to_vec()));
+        parts.push(part(number, 0, next, next.chunks()));
     }
     parts
 }

@@ -312,6 +312,9 @@ pub struct NodeStatus {
     /// Bytes of the application's state at the last checkpoint.
     #[serde(default)]
     pub state_bytes: Option<u64>,
+    /// The limit of the state that follows from the replicas' disks, once the state is near it.
+    #[serde(default)]
+    pub state_room: Option<u64>,
     /// Commands of clients that the log has admitted.
     #[serde(default)]
     pub admitted_commands: u64,
@@ -398,7 +401,8 @@ impl NodeStatus {
     /// The limit of the state that is in force, if there is one.
     #[must_use]
     pub fn state_bytes_max(&self) -> Option<u64> {
-        self.settings.get(smr_replica::settings::STATE_BYTES_MAX).copied()
+        let stated = self.settings.get(smr_replica::settings::STATE_BYTES_MAX).filter(|bytes| **bytes > 0);
+        stated.copied().into_iter().chain(self.state_room).min()
     }
 
     fn new(runtime: &Runtime, standing: Standing) -> NodeStatus {
@@ -445,6 +449,7 @@ impl NodeStatus {
             waiting: status.waiting,
             sessions: status.sessions,
             state_bytes: Some(status.state_bytes),
+            state_room: status.state_room,
             admitted_commands: status.admitted_commands,
             reads_at_rest: runtime.metrics.counters.reads_at_rest.get(),
             memory: Memory::of_process(),

@@ -9,7 +9,7 @@ use std::path::Path;
 use smr_os::files::{self, FileError};
 use smr_replica::Genesis;
 use smr_replica::initial_state::InitialState;
-use smr_state::Chunk;
+use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section};
 
 /// In the directory of a replica.
 pub const INITIAL_FILE: &str = "initial.state";
@@ -63,18 +63,24 @@ pub(crate) fn read_stored(dir: &Path, genesis: &Genesis) -> Result<Option<Initia
 }
 
 fn chunks(mut file: impl Read) -> io::Result<Vec<Chunk>> {
-    let mut chunks = Vec::new();
+    let (mut sections, mut chunks) = (Vec::new(), Vec::new());
     loop {
         let mut length = [0; 4];
         match file.read_exact(&mut length) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(chunks),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
             read => read?,
         }
         let length = u32::from_le_bytes(length) as usize;
         let mut bytes = vec![0; length.min(CHUNK_BYTES_MAX)];
         file.read_exact(&mut bytes)?;
         chunks.push(Chunk::new(bytes));
+        // The cache can evict the records of chunks only in a section.
+        if chunks.len() == SECTION_CHUNKS_MAX {
+            sections.push(Section::new(&std::mem::take(&mut chunks)));
+        }
     }
+    sections.extend(Section::of_all(&chunks));
+    Ok(Section::flat(&sections))
 }
 
 #[cfg(test)]

@@ -8,12 +8,14 @@ use std::path::Path;
 use std::process::{self, exit};
 use std::sync::{Arc, Mutex};
 
+use smr_os::files::{Secrecy, write_atomically};
 use tracing::error;
 
 use crate::dir::damages::Damages;
 use crate::process::exit_report::{Cause, ExitReport};
 use crate::run::node::BLAME_FILES;
 use crate::store::paging::OnLoss;
+use crate::store::{STORE_DIR, SUSPECT_FILE};
 
 /// For the replica in `dir`.
 pub(super) fn exit_replica(dir: &Path) -> OnLoss {
@@ -21,6 +23,7 @@ pub(super) fn exit_replica(dir: &Path) -> OnLoss {
     Arc::new(move |why| {
         let _first = first.lock();
         error!(%why, "this replica ends; its next start verifies its store");
+        let _ = write_atomically(&dir.join(STORE_DIR).join(SUSPECT_FILE), b"", Secrecy::Secret);
         Damages::note(&dir, &why);
         let _ = ExitReport::new(process::id(), Cause::DiskFailed, why).leave(&dir);
         BLAME_FILES.iter().for_each(|file| drop(fs::remove_file(dir.join(file))));

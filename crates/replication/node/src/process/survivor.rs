@@ -6,13 +6,12 @@ use std::path::Path;
 use smr_consensus::Written;
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_replica::{Genesis, Snapshot};
-use smr_state::Chunk;
 use smr_store::{FoundCheckpoint, salvage};
 use smr_wire::{ReplicaId, Slot};
 
 use crate::store::files::Files;
 use crate::store::recovery::{DiskError, owner};
-use crate::store::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy};
+use crate::store::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, loading};
 
 /// The readable part of a replica's store.
 #[derive(Debug)]
@@ -69,8 +68,7 @@ impl Survivor {
     pub fn state(&self, slot: Slot) -> Result<(CheckpointCertificate, Snapshot), String> {
         let found = self.checkpoints.iter().find(|found| found.slot == slot.0);
         let found = found.ok_or_else(|| format!("there is no checkpoint after slot {slot}"))?;
-        let chunks = found.read(&self.files, |_, bytes| Chunk::new(bytes.to_vec()));
-        let chunks = chunks.map_err(|damage| damage.to_string())?;
-        Snapshot::of_kept(&found.header, chunks).map_err(|error| error.to_string())
+        let chunks = loading::read_all(&self.files, found).map_err(|damage| damage.to_string())?;
+        Snapshot::of_kept(&found.header, &chunks).map_err(|error| error.to_string())
     }
 }

@@ -352,6 +352,9 @@ async fn take_request(
 }
 
 async fn queue(runtime: &Runtime, request: Event, bytes: usize) -> Result<(), Ended> {
+    if let Some(turn) = runtime.pace.turn_of(bytes, std::time::Instant::now) {
+        tokio::time::sleep_until(turn.into()).await;
+    }
     if runtime.sources.requests.put(request, bytes, None).await { Ok(()) } else { Err(Ended::Closed) }
 }
 

@@ -159,7 +159,8 @@ impl Node {
                     tokio::spawn(store::watch_over(store.disk().lock(), alarm.clone()));
                 }
                 let dir = store.disk().parent().to_owned();
-                let disk = Keeper::start(store, writes, results, alarm).map_err(StartError::Threads)?;
+                let disk = Keeper::start(store, writes, results, alarm, runtime.pace.clone())
+                    .map_err(StartError::Threads)?;
                 (found, unnamed, Some(disk), Some(dir))
             }
         };

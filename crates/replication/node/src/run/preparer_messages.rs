@@ -53,9 +53,9 @@ pub(crate) enum Reply {
 
 impl Pass {
     pub(crate) fn of(chunks: &[Chunk], previous: &[Chunk], turn: Turn) -> Pass {
-        let known: HashMap<_, _> = previous.iter().map(Chunk::address).zip(0..).collect();
+        let known: HashMap<_, _> = previous.iter().map(Chunk::digest).zip(0..).collect();
         let piece = |chunk: &Chunk| {
-            known.get(&chunk.address()).map_or_else(|| Piece::New(chunk.clone()), |at| Piece::Known(*at))
+            known.get(&chunk.digest()).map_or_else(|| Piece::New(chunk.clone()), |at| Piece::Known(*at))
         };
         Pass { pieces: chunks.iter().map(piece).collect(), turn }
     }

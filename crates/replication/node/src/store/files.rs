@@ -348,7 +348,7 @@ mod tests {
             store.append(slot, &record(slot)).unwrap();
             store.sync().unwrap();
         }
-        let state = vec![([1; 32], b"one"), ([2; 32], b"two")];
+        let state = vec![vec![([1; 32], b"one"), ([2; 32], b"two")]];
         checkpoints.keep(4, b"four", &state).unwrap();
         let kept = checkpoints.keep(8, b"eight", &state).unwrap();
         assert_eq!(kept.prune_to, Some(4));

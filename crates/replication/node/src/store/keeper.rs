@@ -1,6 +1,5 @@
 //! Passes records and snapshots to the writing threads, and reports their progress to the event loop.
 
-use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,12 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use smr_consensus::checkpoint::CheckpointCertificate;
 use smr_consensus::{Record, Written};
 use smr_replica::{Event, Snapshot};
-use smr_store::{ChunkName, Chunks, Placer, Store, StoreError};
+use smr_state::Chunk;
+use smr_store::{FoundCheckpoint, GivenChunk, Name, Scrubbed, Sections, Store, StoreError};
 use smr_wire::Slot;
 use tokio::sync::watch;
 use tracing::warn;
 
 use super::files::Files;
+use super::pace::Pace;
 use super::recovery::note_older;
 use super::writer::{Report, Writer};
 use super::{leftovers, paging};
@@ -30,6 +31,7 @@ pub(crate) struct Keeper {
     /// That of the store.
     dir: PathBuf,
     is_urgent: Arc<AtomicBool>,
+    pace: Arc<Pace>,
     pub(crate) log_wait: DiskWait,
     pub(crate) checkpoint_wait: DiskWait,
 }
@@ -42,9 +44,18 @@ impl Keeper {
         durable: watch::Sender<u64>,
         results: Results,
         alarm: Alarm,
+        pace: Arc<Pace>,
     ) -> io::Result<Keeper> {
         let disk = store.disk().clone();
         let replica = disk.parent().to_owned();
+        let measure = {
+            let (replica, results) = (replica.clone(), results.clone());
+            move || {
+                super::disk_bytes(&replica).into_iter().for_each(|bytes| results.put(Event::Disk { bytes }));
+            }
+        };
+        measure();
+        let of_reports = pace.clone();
         let on_report = move |report| match report {
             Report::Durable(ticket) => drop(durable.send_replace(ticket)),
             Report::Kept(kept) => {
@@ -52,11 +63,21 @@ impl Keeper {
                     warn!(%damage, "a chunk of a checkpoint was damaged on disk; writing it again");
                     Damages::note(&replica, damage);
                 }
+                of_reports.end();
                 results.put(Event::Kept(Slot(kept.slot)));
+                measure();
+            }
+            Report::Scrubbed(found) => {
+                for Scrubbed { damage, is_repaired } in found {
+                    warn!(%damage, is_repaired, "a checkpoint on disk is damaged");
+                    Damages::note(&replica, &damage);
+                }
+                measure();
             }
             Report::NotKept { error: StoreError::Damaged(damage), .. } => note_older(&replica, &damage),
             Report::Pruned(_) => {}
             Report::NotKept { slot, error: error @ StoreError::Unsound { .. } } => {
+                of_reports.end();
                 results.put(Event::NotKept { slot: Slot(slot), why: error.to_string() });
             }
             Report::NotKept { error, .. } | Report::Failed(error) => alarm.raise(Ended::Disk(error)),
@@ -65,12 +86,13 @@ impl Keeper {
         let (log_wait, checkpoint_wait) = (store.disk().wait(), disk.wait());
         let dir = disk.dir().to_owned();
         let writer = Writer::start(store, disk, Arc::new(on_report))?;
-        Ok(Keeper { writer, dir, is_urgent: Arc::default(), log_wait, checkpoint_wait })
+        Ok(Keeper { writer, dir, is_urgent: Arc::default(), pace, log_wait, checkpoint_wait })
     }
 
     /// Queues a record. If later effects have to wait for it, returns the ticket that `durable` must reach.
     pub(crate) fn append(&mut self, written: &Written) -> Option<u64> {
         let (slot, record) = (written.record.slot().unwrap_or_default().0, smr_wire::encode(written));
+        self.pace.note_logged(record.len());
         if written.record.is_promise() {
             Some(self.writer.append(slot, record))
         } else if matches!(written.record, Record::Executed(_)) {
@@ -86,7 +108,14 @@ impl Keeper {
         self.writer.prune(slot.0, standing.iter().map(smr_wire::encode).collect());
     }
 
-    pub(crate) fn keep(&self, certificate: &CheckpointCertificate, image: Arc<Snapshot>) {
+    /// `checkpoint_bytes` is the setting.
+    pub(crate) fn keep(
+        &self,
+        certificate: &CheckpointCertificate,
+        image: Arc<Snapshot>,
+        checkpoint_bytes: u64,
+    ) {
+        self.pace.begin(checkpoint_bytes);
         let state = State::new(certificate, image, self.is_urgent.clone());
         let state = State { home: Some(self.dir.clone()), ..state };
         self.writer.keep(certificate.checkpoint.slot.0, state.image.header(certificate), Box::new(state));
@@ -103,13 +132,13 @@ impl Keeper {
         self.writer.erase(slot.0, Box::new(on_erased));
     }
 
-    /// See [`Chunks::is_urgent`].
+    /// See [`Sections::is_urgent`].
     pub(crate) fn set_urgent(&self, is_urgent: bool) {
         self.is_urgent.store(is_urgent, Ordering::Relaxed);
     }
 }
 
-/// A snapshot in the format of the store. The digests of its chunks are their names.
+/// A snapshot in the format of the store. The digests of its sections and chunks are their names.
 pub(super) struct State {
     pub(super) image: Arc<Snapshot>,
     is_urgent: Arc<AtomicBool>,
@@ -135,30 +164,41 @@ impl State {
     }
 }
 
-impl Chunks for State {
+impl Sections for State {
     fn count(&self) -> usize {
-        self.image.chunk_count()
+        self.image.sections().len()
     }
 
-    fn name(&self, index: usize) -> ChunkName {
-        self.image.nth_chunk(index).digest().0
+    fn name(&self, section: usize) -> Name {
+        self.image.sections()[section].digest().0
     }
 
-    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
-        self.image.nth_chunk(index).bytes().to_vec().into()
+    fn chunks(&self, section: usize) -> Vec<GivenChunk<'_>> {
+        let given = |chunk: Chunk| GivenChunk {
+            name: chunk.digest().0,
+            size: chunk.size(),
+            read: Box::new(move || {
+                let bytes = chunk.bytes();
+                (bytes.to_vec().into(), bytes.of_page().map(paging::note).unwrap_or_default())
+            }),
+        };
+        self.image.sections()[section].chunks().into_iter().map(given).collect()
     }
 
-    fn size(&self, index: usize) -> usize {
-        self.image.nth_chunk(index).size()
+    fn is_sound(&self, name: &Name, bytes: &[u8]) -> bool {
+        Chunk::digest_of(bytes).0 == *name
     }
 
-    fn placer(&self) -> Option<Placer<'_>> {
-        let mut homes = paging::homes(self.home.as_ref()?)?;
-        Some(Box::new(move |index, place| homes.give(self.image.nth_chunk(index), place)))
+    fn damaged_files(&self) -> Vec<u64> {
+        paging::damaged_files()
     }
 
-    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
-        self.image.nth_chunk(index).matches(bytes)
+    fn on_kept(&self, kept: &FoundCheckpoint) {
+        let home = self.home.as_ref().filter(|_| paging::is_in_use());
+        let Some(lists) = home.and_then(|dir| paging::lists(dir, kept)) else { return };
+        for (section, stored) in self.image.sections().iter().zip(kept.sections().unwrap_or_default()) {
+            section.move_to(lists.list(stored));
+        }
     }
 
     fn is_urgent(&self) -> bool {
@@ -172,7 +212,7 @@ mod tests {
     use crate::net::inbox::Inbox;
     use crate::net::limits::Limits;
     use smr_consensus::checkpoint::Checkpoint;
-    use smr_state::{Chunk, Section};
+    use smr_state::Section;
     use smr_store::StoreConfig;
     use std::time::Duration;
     use tokio::time::timeout;
@@ -193,17 +233,19 @@ mod tests {
         let (mut inbox, sources) = Inbox::new(1, &Limits::for_config(&smr_replica::Config::default(), 4));
         let (durable, mut ended) = watch::channel(0);
         let (alarm, mut raised) = Alarm::new();
-        let keeper = Keeper::start(open().0, durable, sources.results.clone(), alarm).unwrap();
+        let keeper =
+            Keeper::start(open().0, durable, sources.results.clone(), alarm, Arc::default()).unwrap();
         let chunk = |number: u8| Chunk::new(vec![number; 100]);
         let sound = chunk(2);
         let (certificate, image) = state(4, &[chunk(1), sound.clone()]);
-        keeper.keep(&certificate, image);
+        keeper.keep(&certificate, image, 1);
         // This chunk was hashed for the first snapshot.
         let (certificate, image) = state(8, &[chunk(1), sound.flipped(5)]);
-        keeper.keep(&certificate, image);
+        keeper.keep(&certificate, image, 1);
         let mut reported = Vec::new();
         while reported.len() < 2 {
             timeout(Duration::from_secs(60), inbox.turn(&mut reported)).await.unwrap();
+            reported.retain(|waiting| !matches!(waiting.event, Event::Disk { .. }));
         }
         let reported: Vec<Event> = reported.into_iter().map(|waiting| waiting.event).collect();
         let [Event::Kept(Slot(4)), Event::NotKept { slot: Slot(8), why }] = &reported[..] else {

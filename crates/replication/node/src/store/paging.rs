@@ -1,7 +1,7 @@
 //! The disk behind the [cache of pages](smr_state::cache) of this process.
 //!
 //! ```text
-//!   changed page, evicted --> spill file --next checkpoint--> chunk file of the store
+//!   changed page or list, evicted --> spill file --next checkpoint--> chunk file of the store
 //! ```
 //!
 //! A page keeps its file open. So the store removes files as if no page needed them, and the system frees
@@ -9,25 +9,24 @@
 //! spill file has no name and is never synced.
 
 mod open_file;
+mod stored_lists;
 mod waits;
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, process};
 
-use smr_state::Chunk;
-use smr_state::cache::{self, Backing, Cache, Home};
-use smr_store::ChunkPlace;
+use smr_state::cache::{Backing, Cache, Home};
+use smr_store::FoundCheckpoint;
 use smr_text::untrusted::one_line;
 use tracing::warn;
 
 pub use self::open_file::OnLoss;
-use self::open_file::OpenFile;
+use self::open_file::{ChunkFiles, OpenFile};
+pub(crate) use self::stored_lists::{StoredLists, note};
 use self::waits::Waits;
 use crate::metrics::memory::Memory;
 
@@ -45,7 +44,7 @@ pub enum Share {
     /// The setting `cache_bytes`.
     Stated(u64),
     /// A third of the memory that this process can get beyond the needs of its log, and at least an eighth
-    /// of all. The rest is for the program, and for what is known of each page.
+    /// of all. The rest is for the program, and for what is known of each block.
     Main,
     /// A quarter of that, for a process beside a replica.
     Helper,
@@ -86,34 +85,29 @@ pub fn exit_on_loss() -> OnLoss {
     })
 }
 
-/// Makes the chunks of a checkpoint that is read from the store in `dir`.
-pub(crate) fn loader(dir: &Path) -> impl FnMut(ChunkPlace<'_>, &[u8]) -> Chunk + use<> {
-    let is_large = |cache: Arc<Cache>| super::bytes_in(dir) > cache.bytes_max() as u64;
-    let files = INSTALLED.get().filter(|_| cache::current().is_some_and(is_large));
-    let mut homes = files.map(|files| files.homes(dir));
-    move |place, bytes| {
-        let chunk = Chunk::new(bytes.to_vec());
-        homes.iter_mut().for_each(|homes| homes.give(&chunk, place));
-        chunk
-    }
+/// Whether a page of this process is or was on disk. Only the next checkpoint then frees its file.
+pub(crate) fn is_in_use() -> bool {
+    INSTALLED.get().is_some_and(|files| files.is_in_use.load(Ordering::Relaxed))
 }
 
-/// For the chunks of a new checkpoint in `dir`. `None` while all pages fit into the cache.
-pub(crate) fn homes(dir: &Path) -> Option<Homes<'static>> {
-    INSTALLED.get().filter(|files| files.is_in_use.load(Ordering::Relaxed)).map(|files| files.homes(dir))
+/// The numbers of the chunk files that a read has found damaged.
+pub(crate) fn damaged_files() -> Vec<u64> {
+    INSTALLED.get().map_or_else(Vec::new, |files| files.chunk_files.damaged())
+}
+
+/// Opens the files of a checkpoint in `dir`. `None` if that fails, or if this process has no cache.
+pub(crate) fn lists(dir: &Path, checkpoint: &FoundCheckpoint) -> Option<StoredLists> {
+    INSTALLED.get()?.lists(dir, checkpoint).ok()
 }
 
 /// The files in which pages have their homes.
 struct PageFiles {
     dir: PathBuf,
-    on_loss: OnLoss,
-    /// Whether a page has ever had a home. Only the next checkpoint then frees its file.
     is_in_use: AtomicBool,
     /// With its length.
     spill: Mutex<Option<(Arc<OpenFile>, u64)>>,
     has_warned: AtomicBool,
-    /// By device and inode, because a name may return.
-    chunk_files: Mutex<BTreeMap<(u64, u64), Weak<OpenFile>>>,
+    chunk_files: Arc<ChunkFiles>,
     waits: Mutex<Waits>,
 }
 
@@ -121,30 +115,19 @@ impl PageFiles {
     fn new(dir: &Path, on_loss: OnLoss) -> PageFiles {
         PageFiles {
             dir: dir.to_owned(),
-            on_loss,
             is_in_use: false.into(),
             spill: Mutex::default(),
             has_warned: false.into(),
-            chunk_files: Mutex::default(),
+            chunk_files: Arc::new(ChunkFiles { on_loss, open: Mutex::default() }),
             waits: Mutex::default(),
         }
     }
 
     /// Also ends the spill file, so that it goes with the pages that move now.
-    fn homes(&self, dir: &Path) -> Homes<'_> {
+    fn lists(&self, dir: &Path, checkpoint: &FoundCheckpoint) -> io::Result<StoredLists> {
         self.is_in_use.store(true, Ordering::Relaxed);
         let _ended = lock(&self.spill).take();
-        Homes { files: self, dir: dir.to_owned(), last: None }
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<OpenFile>> {
-        let file = File::open(path)?;
-        let (found, mut open) = (file.metadata()?, lock(&self.chunk_files));
-        open.retain(|_, file| file.strong_count() > 0);
-        let known = open.entry((found.dev(), found.ino())).or_default();
-        let file = known.upgrade().unwrap_or_else(|| OpenFile::of_store(file, path, &self.on_loss));
-        *known = Arc::downgrade(&file);
-        Ok(file)
+        StoredLists::open(&self.chunk_files, dir, checkpoint)
     }
 
     fn append(&self, bytes: &[u8]) -> io::Result<Home> {
@@ -152,7 +135,7 @@ impl PageFiles {
         let mut spill = lock(&self.spill);
         let (file, length) = match &mut *spill {
             Some(current @ (_, ..SPILL_FILE_BYTES)) => current,
-            full => full.insert((OpenFile::for_spills(&self.dir, &self.on_loss)?, 0)),
+            full => full.insert((OpenFile::for_spills(&self.dir, &self.chunk_files.on_loss)?, 0)),
         };
         let (offset, sealed) = (*length, file.sealed(*length, bytes));
         // Also a failed write uses its offset up.
@@ -185,24 +168,6 @@ impl Backing for PageFiles {
     }
 }
 
-/// Gives chunks their homes in the files of a store. It expects them file by file.
-pub(crate) struct Homes<'a> {
-    files: &'a PageFiles,
-    dir: PathBuf,
-    last: Option<(String, Option<Arc<OpenFile>>)>,
-}
-
-impl Homes<'_> {
-    /// If the file cannot be opened, the chunk stays where it is.
-    pub(crate) fn give(&mut self, chunk: &Chunk, ChunkPlace { file, offset }: ChunkPlace<'_>) {
-        let (_, open) = match &mut self.last {
-            Some(last) if last.0 == file => last,
-            other => other.insert((file.to_owned(), self.files.open(&self.dir.join(file)).ok())),
-        };
-        open.iter().for_each(|file| chunk.move_to(Home { file: file.clone(), offset }));
-    }
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -211,7 +176,23 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::fs;
 
+    use smr_state::{Chunk, Section};
+    use smr_store::{Disk as _, Store, StoreConfig};
+
     use super::*;
+    use crate::store::files::Files;
+
+    /// Stores a section with equal chunks in a new store, lets `section` move there, and removes the store.
+    fn move_to_a_store(files: &PageFiles, section: &Section, dir: &Path) {
+        let (path, chunks) = (dir.join("store"), section.chunks());
+        let (store, _) =
+            Store::open(Files::open(&path).unwrap(), StoreConfig::with_salt(1), &[1; 32]).unwrap();
+        let state = vec![Vec::from_iter(chunks.iter().map(|chunk| (chunk.digest().0, chunk.bytes())))];
+        store.checkpoint_writer(store.disk().clone()).keep(1, b"", &state).unwrap();
+        let found = smr_store::checkpoints(store.disk().clone()).unwrap().remove(0);
+        section.move_to(files.lists(&path, &found).unwrap().list(&found.sections().unwrap()[0]));
+        fs::remove_dir_all(path).unwrap();
+    }
 
     fn files(dir: &Path) -> Arc<PageFiles> {
         Arc::new(PageFiles::new(dir, Arc::new(|why| panic!("{why}"))))
@@ -235,28 +216,54 @@ mod tests {
         assert!(stored[..27] != b"Ann".repeat(9) && stored[..27] != stored[43..]);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
-        fs::write(dir.path().join("ck"), b"Ann".repeat(9)).unwrap();
         let [first, second, dropped] = chunks;
-        for chunk in [&first, &second] {
-            files.homes(dir.path()).give(chunk, ChunkPlace { file: "ck", offset: 0 });
-        }
-        assert_eq!((spill.strong_count(), lock(&files.chunk_files).len()), (1, 1));
+        let section = Section::new(&[first, second]);
+        move_to_a_store(&files, &section, dir.path());
+        assert_eq!((spill.strong_count(), lock(&files.chunk_files.open).len()), (1, 1));
         drop(dropped);
         assert_eq!(spill.strong_count(), 0);
     }
 
     #[test]
+    fn a_damaged_page_or_list_is_read_from_the_other_checkpoint() {
+        let dir = tempfile::tempdir().unwrap();
+        let (files, disk) = (files(dir.path()), Files::open(&dir.path().join("store")).unwrap());
+        let (store, _) = Store::open(disk.clone(), StoreConfig::with_salt(1), &[1; 32]).unwrap();
+        let sections = [b"one", b"two"].map(|bytes| Section::new(&[Chunk::new(bytes.to_vec())]));
+        let named = |chunk: &Chunk| (chunk.digest().0, chunk.bytes());
+        let state = Vec::from_iter(sections.iter().map(|it| Vec::from_iter(it.chunks().iter().map(named))));
+        let mut writer = store.checkpoint_writer(disk.clone());
+        (1..=2).for_each(|slot| drop(writer.keep(slot, b"", &state).unwrap()));
+        let newest = smr_store::checkpoints(disk.clone()).unwrap().remove(0);
+        let (lists, stored) = (files.lists(disk.dir(), &newest).unwrap(), newest.sections().unwrap());
+        let (_, name) = newest.files().next().unwrap();
+        for spot in [stored[0].read_list(&disk).unwrap()[0].spot, stored[1].list] {
+            disk.clone().write(&name, spot.offset, b"rot").unwrap();
+        }
+        let _cache = Cache::new(files.clone(), 0).enter();
+        for (stored, written) in stored.iter().zip(&sections) {
+            let summary = smr_state::page_list::Summary {
+                digest: written.digest(),
+                count: 1,
+                bytes: 3,
+                first_key: Box::default(),
+                load: smr_state::Load::default(),
+            };
+            assert_eq!(Section::unread(summary, lists.list(stored)), *written);
+        }
+        assert_eq!(files.chunk_files.damaged(), [2]);
+    }
+
+    #[test]
     fn a_page_outlasts_the_removal_of_its_file_and_another_file_of_that_name() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, path) = (files(dir.path()), dir.path().join("ck"));
+        let files = files(dir.path());
         let _cache = Cache::new(files.clone(), 0).enter();
-        let chunks = [b"one", b"two"].map(|bytes| {
-            let chunk = Chunk::new(bytes.to_vec());
-            fs::write(&path, bytes).unwrap();
-            files.homes(dir.path()).give(&chunk, ChunkPlace { file: "ck", offset: 0 });
-            fs::remove_file(&path).unwrap();
-            chunk
+        let sections = [b"one", b"two"].map(|bytes| {
+            let section = Section::new(&[Chunk::new(bytes.to_vec())]);
+            move_to_a_store(&files, &section, dir.path());
+            section
         });
-        assert_eq!(chunks.map(|chunk| chunk.bytes().to_vec()), [b"one", b"two"]);
+        assert_eq!(sections.map(|section| section.chunks()[0].bytes().to_vec()), [b"one", b"two"]);
     }
 }

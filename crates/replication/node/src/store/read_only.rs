@@ -9,7 +9,7 @@ use smr_store::{StoreError, checkpoints};
 
 use super::files::Files;
 use super::recovery::DiskError;
-use super::{STORE_DIR, paging};
+use super::{STORE_DIR, loading};
 
 /// The replica deletes a checkpoint after it has written the next ones. So a later attempt finds one of
 /// those.
@@ -34,13 +34,13 @@ pub(crate) fn read_newest_state(dir: &Path) -> Result<Option<(CheckpointCertific
 fn read(files: &Files, dir: &Path) -> Result<Option<(CheckpointCertificate, Snapshot)>, DiskError> {
     let mut damaged = None;
     let intact = checkpoints(files.clone())?.into_iter().find_map(|found| {
-        let chunks = found.read(files, paging::loader(dir)).map_err(|damage| damaged = Some(damage)).ok()?;
+        let chunks = loading::read_all(files, &found).map_err(|damage| damaged = Some(damage)).ok()?;
         Some((found.header, chunks))
     });
     let Some((header, chunks)) = intact else {
         return damaged.map_or(Ok(None), |damage| Err(StoreError::Damaged(damage).into()));
     };
-    match Snapshot::of_kept(&header, chunks) {
+    match Snapshot::of_kept(&header, &chunks) {
         Ok(state) => Ok(Some(state)),
         Err(NoState::Foreign(error)) => Err(DiskError::Foreign { dir: dir.to_owned(), error }),
         Err(NoState::Changed) => Err(DiskError::States(dir.to_owned())),

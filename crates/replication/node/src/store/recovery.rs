@@ -4,9 +4,11 @@
 //! does not show how far the service was, because earlier votes are missing.
 //!
 //! A checkpoint of another format is converted in memory, and then differs from its certificate. It stays on
-//! disk as it is, until certified checkpoints of this format replace it. Those can build on it, because the
-//! name of a chunk is its digest.
+//! disk as it is, until certified checkpoints of this format replace it.
+//!
+//! A start reads only the table of a large checkpoint. After a page was lost, it verifies all chunks.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use smr_consensus::Written;
@@ -22,7 +24,7 @@ use tracing::{info, warn};
 
 use super::directory::{contents, remove};
 use super::files::Files;
-use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, is_copy, may_forget, paging, put_aside};
+use super::{DAMAGED_DIR, LIFE_FILE, STORE_DIR, SUSPECT_FILE, is_copy, loading, may_forget, put_aside};
 use crate::dir::damages::Damages;
 
 /// Minimum size of a log segment in bytes. Each segment has room for at least two records of the maximum
@@ -194,8 +196,18 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
     }
     let incarnation = named.and_then(|bytes| bytes.try_into().ok()).map(PublicKey);
     let incarnation = incarnation.ok_or_else(|| DiskError::Nameless(dir.clone()))?;
-    let (mut store, found) =
-        Store::reopen(files, config(genesis)?, &owner(genesis, me), paging::loader(&dir))?;
+    let (config, suspect) = (config(genesis)?, dir.join(SUSPECT_FILE));
+    let (is_suspect, verified_bytes_max) = (suspect.exists(), config.verified_bytes_max);
+    let load = |files: &Files, found: &FoundCheckpoint| match found.exceeds(verified_bytes_max) {
+        true if is_suspect => loading::read_with_copies(
+            files,
+            found,
+            &smr_store::checkpoints(files.clone()).unwrap_or_default(),
+        ),
+        true => loading::leave_on_disk(files, found),
+        false => loading::read_all(files, found),
+    };
+    let (mut store, found) = Store::reopen(files, config, &owner(genesis, me), load)?;
     if let Some(torn) = &found.torn {
         info!(%torn, "removed records that were not durable when this replica stopped");
     }
@@ -208,9 +220,12 @@ fn resume(replica: &Path, genesis: &Genesis, me: ReplicaId) -> Result<Opened, Di
         Damages::note(replica, damage);
     }
     let foreign = |error: String| DiskError::Foreign { dir: dir.clone(), error };
-    let records = found.records.iter().map(|bytes| smr_wire::decode::<Written>(bytes, bytes.len()));
+    let records = found.records.into_iter().map(|bytes| smr_wire::decode::<Written>(&bytes, bytes.len()));
     let records = records.collect::<Result<Vec<_>, _>>().map_err(|error| foreign(error.to_string()))?;
     let checkpoint = newest_state(&mut store, &found.checkpoints, found.chunks, &dir, genesis)?;
+    if is_suspect {
+        fs::remove_file(&suspect).map_err(|error| FileError::io(&suspect, error))?;
+    }
     info!(
         records = records.len(),
         state = checkpoint.as_ref().map_or(0, |(certificate, _)| certificate.checkpoint.slot.0),
@@ -252,8 +267,7 @@ fn newest_state(
 ) -> Result<Option<State>, DiskError> {
     let (mut wrong, mut first) = (Vec::new(), Some(chunks));
     for checkpoint in found {
-        let chunks = match first.take().map_or_else(|| checkpoint.read(store.disk(), paging::loader(dir)), Ok)
-        {
+        let chunks = match first.take().map_or_else(|| loading::read_all(store.disk(), checkpoint), Ok) {
             Ok(chunks) => chunks,
             Err(damage) => {
                 note_older(store.disk().parent(), &damage);
@@ -261,7 +275,7 @@ fn newest_state(
                 continue;
             }
         };
-        match Snapshot::of_kept(&checkpoint.header, chunks) {
+        match Snapshot::of_kept(&checkpoint.header, &chunks) {
             // An older snapshot is no way around a failure: the log after it has the same format.
             Ok((certificate, stored)) => return Ok(Some((certificate, converted(stored, genesis, dir)?))),
             Err(error) => {
@@ -294,8 +308,6 @@ pub(super) fn note_older(dir: &Path, damage: &Damage) {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
     use crate::fuzzers::genesis;
     use crate::store::{discard, stored_bytes};
@@ -375,10 +387,12 @@ mod tests {
             let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };
             let files = Files::open(&path).unwrap();
             let (store, _) =
-                Store::reopen(files, config(&genesis).unwrap(), &owner(&genesis, ReplicaId(1)), |_, _| ())
-                    .unwrap();
+                Store::reopen(files, config(&genesis).unwrap(), &owner(&genesis, ReplicaId(1)), |_, _| {
+                    Ok(vec![()])
+                })
+                .unwrap();
             let mut states = store.checkpoint_writer(Files::clone(store.disk()));
-            let chunks = vec![([slot.to_le_bytes()[0]; 32], written)];
+            let chunks = vec![vec![([slot.to_le_bytes()[0]; 32], written)]];
             states.keep(slot, &image(written).header(&certificate), &chunks).unwrap();
         };
         open(dir.path(), &genesis, ReplicaId(1), incarnation(1), false).unwrap();

@@ -19,7 +19,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use smr_store::{CheckpointWriter, Chunks, Disk, Kept, Store, StoreConfig, StoreError, make_spare};
+use smr_store::{
+    CheckpointWriter, Disk, Kept, Scrubbed, Sections, Store, StoreConfig, StoreError, make_spare,
+};
 
 use crate::alarm::caught;
 
@@ -42,6 +44,10 @@ const MARK_EVERY: Duration = Duration::from_millis(20);
 /// the first new one. At once, that would compete with the start for the disk.
 const VERIFY_AFTER: Duration = Duration::from_secs(30);
 
+/// Each time the chores thread has been idle for that long, it also scrubs one of so many parts of the
+/// checkpoints. So a day covers all.
+const SCRUB_PARTS: usize = 24 * 60 * 2;
+
 /// On a busy machine, the chores thread gets a third of the time of one that serves commands; see sched(7).
 const CHORES_NICENESS: i32 = 5;
 
@@ -60,6 +66,8 @@ pub enum Report {
         slot: u64,
         error: StoreError,
     },
+    /// The chores thread was idle, and has scrubbed a part of the checkpoints.
+    Scrubbed(Vec<Scrubbed>),
     /// The log failed. Reported once; nothing becomes durable afterwards.
     Failed(StoreError),
     /// A thread panicked with this message.
@@ -70,7 +78,7 @@ pub enum Report {
 pub type OnReport = Arc<dyn Fn(Report) + Send + Sync>;
 
 /// The chunks of a checkpoint, which may be shared with the replica.
-pub type SharedChunks = Box<dyn Chunks + Send>;
+pub type SharedChunks = Box<dyn Sections + Send>;
 
 /// Writes to a store on threads of its own.
 pub struct Writer {
@@ -397,6 +405,8 @@ impl<D: Disk> Doer<D> {
     fn run(mut self, waiting: &Receiver<Chore>, verify_after: Duration) {
         // On Linux, this affects only the calling thread. If it fails, checkpoints delay commands a bit more.
         let _ = rustix::process::nice(CHORES_NICENESS);
+        // Another one after each start, so that restarts keep no part from its turn.
+        let mut part = usize::try_from(self.config.salt % SCRUB_PARTS as u64).expect("it is small");
         loop {
             match waiting.recv_timeout(verify_after) {
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -404,6 +414,8 @@ impl<D: Disk> Doer<D> {
                     for (slot, damage) in self.checkpoints.verify_older() {
                         (self.on_report)(Report::NotKept { slot, error: StoreError::Damaged(damage) });
                     }
+                    (self.on_report)(Report::Scrubbed(self.checkpoints.scrub(part, SCRUB_PARTS)));
+                    part += 1;
                 }
                 Ok(Chore::Keep { slot, header, chunks }) => {
                     (self.on_report)(match self.checkpoints.keep(slot, &header, chunks.as_ref()) {
@@ -535,7 +547,7 @@ mod tests {
         for slot in 1..=3 {
             writer.append(slot, vec![1; 100]);
             let state: Vec<_> = (0..3).map(|chunk| ([chunk; 32], vec![chunk; 500])).collect();
-            writer.keep(slot, vec![9], Box::new(state));
+            writer.keep(slot, vec![9], Box::new(vec![state]));
         }
         let kept = |report| if let Report::Kept(kept) = report { Some(kept) } else { None };
         let kept: Vec<Kept> = reports.iter().filter_map(kept).take(3).collect();
@@ -556,7 +568,7 @@ mod tests {
         let disk = Files::open(&dir.path().join("store")).unwrap();
         let open = || Store::open(disk.clone(), small(), &OWNER).unwrap().0.checkpoint_writer(disk.clone());
         for slot in [1, 2] {
-            open().keep(slot, b"", &vec![([1; 32], b"chunk")]).unwrap();
+            open().keep(slot, b"", &vec![vec![([1; 32], b"chunk")]]).unwrap();
         }
         disk.clone().write("ck-0000000000000001", 512, b"other").unwrap();
         let ((_chores, waiting), (send, reports)) = (channel(), channel());

@@ -357,7 +357,7 @@ mod tests {
     }
 
     fn image(slot: u64) -> Snapshot {
-        Snapshot::of_sections(vec![Section::new(vec![Chunk::new(slot.to_le_bytes().to_vec())])])
+        Snapshot::of_sections(vec![Section::new(&[Chunk::new(slot.to_le_bytes().to_vec())])])
     }
 
     fn checkpoints() -> Checkpoints {

@@ -11,6 +11,8 @@
 //! Each chunk is checked by its digest. So the chunks of an abandoned goal stay useful. If a source leaves a
 //! question unanswered for a whole period, the question goes to others.
 
+mod chunk_index;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smr_consensus::checkpoint::{Checkpoint, CheckpointCertificate};
@@ -18,11 +20,15 @@ use smr_crypto::{Digest, merkle};
 use smr_state::{Chunk, SECTION_CHUNKS_MAX, Section};
 use smr_wire::{ReplicaId, Slot};
 
+use self::chunk_index::ChunkIndex;
 use crate::interface::message::{ASKED_MAX, Offer, PeerMessage};
 use crate::state::snapshot::{BLOCK_HEIGHT, SECTIONS_MAX, Snapshot, at_place, place};
 
 /// Most bytes of local chunks that are hashed at a time. It takes a few milliseconds.
 const LOOKED_AT_BYTES: usize = 4 << 20;
+
+/// While so many chunks are known to be missing, no further list is asked for. Each takes 52 bytes of memory.
+const LISTED_AHEAD_MAX: usize = 1 << 16;
 
 /// Most open questions to a source.
 const QUESTIONS_MAX: usize = 4;
@@ -58,6 +64,9 @@ pub struct Transfer {
 #[derive(Clone, Debug, Default)]
 struct AtHand {
     sections: BTreeMap<Digest, Found>,
+    /// Over those sections, once a chunk was looked for.
+    index: Option<ChunkIndex>,
+    /// Those of incomplete sections.
     chunks: BTreeMap<Digest, Chunk>,
     /// Whether all were hashed on their arrival, and no application has used them since.
     are_fetched: bool,
@@ -163,7 +172,7 @@ impl Transfer {
 
     /// Adds sections of a local snapshot that may be reused. They are hashed first.
     pub fn has_at_hand(&mut self, sections: &[Section]) {
-        self.at_hand.are_fetched = false;
+        (self.at_hand.are_fetched, self.at_hand.index) = (false, None);
         for section in sections {
             let found = Found { section: section.clone(), is_sound: false };
             self.at_hand.sections.entry(section.digest()).or_insert(found);
@@ -504,14 +513,11 @@ impl AtHand {
         self.chunks.extend(chunks.map(|chunk| (chunk.digest(), chunk)));
     }
 
-    /// All chunks. Whole sections are looked up before this call, since it breaks them up.
-    fn chunks(&mut self) -> &BTreeMap<Digest, Chunk> {
-        if !self.sections.is_empty() {
-            for found in std::mem::take(&mut self.sections).into_values() {
-                self.add(found.section.chunks().iter().cloned());
-            }
-        }
-        &self.chunks
+    /// Whole sections are taken before the first call, so that the index need not cover them.
+    fn chunk(&mut self, digest: &Digest) -> Option<Chunk> {
+        let sections = || self.sections.values().map(|found| found.section.clone()).collect();
+        let index = self.index.get_or_insert_with(|| ChunkIndex::new(sections()));
+        index.get(digest).or_else(|| self.chunks.get(digest).cloned())
     }
 }
 
@@ -530,13 +536,12 @@ impl Goal {
             return None;
         }
         let sections = &self.sections;
-        let lists =
-            first_of(&mut self.lists_left, |section| matches!(sections[section as usize], Part::Named(_)));
-        if !lists.is_empty() {
-            return Some(Asked::Lists(lists));
-        }
-        let chunks = first_of(&mut self.chunks_left, |place| wants(sections, place).is_some());
-        (!chunks.is_empty()).then_some(Asked::Chunks(chunks))
+        let is_far_ahead = self.chunks_left.len() >= LISTED_AHEAD_MAX;
+        let is_named = |section: u32| matches!(sections[section as usize], Part::Named(_));
+        let mut lists = || first_of(&mut self.lists_left, is_named).map(Asked::Lists);
+        let mut chunks =
+            || first_of(&mut self.chunks_left, |place| wants(sections, place).is_some()).map(Asked::Chunks);
+        if is_far_ahead { chunks().or_else(lists) } else { lists().or_else(chunks) }
     }
 
     /// The digest of the chunk at `place`, if it is missing.
@@ -546,11 +551,10 @@ impl Goal {
 
     /// Stores the chunk digests of a section, and takes the chunks that are available locally.
     fn list(&mut self, section: u32, leaves: Vec<Digest>, at_hand: &mut AtHand) {
-        let (are_fetched, at_hand) = (at_hand.are_fetched, at_hand.chunks());
-        let chunks: Vec<Option<Chunk>> = leaves.iter().map(|leaf| at_hand.get(leaf).cloned()).collect();
+        let chunks: Vec<Option<Chunk>> = leaves.iter().map(|leaf| at_hand.chunk(leaf)).collect();
         let missing = (0..).zip(&chunks).filter(|(_, chunk)| chunk.is_none());
         self.chunks_left.extend(missing.map(|(index, _)| place(section, index)));
-        let is_looked_at = are_fetched || chunks.iter().all(Option::is_none);
+        let is_looked_at = at_hand.are_fetched || chunks.iter().all(Option::is_none);
         if !is_looked_at {
             self.at_hand.push(section);
         }
@@ -564,13 +568,14 @@ impl Goal {
         match part {
             Part::AtHand(found) => {
                 let found = found.clone();
-                if found.chunks().iter().all(Chunk::is_sound) {
+                if found.is_sound() {
                     *part = Part::Whole(found.clone());
                     self.missing -= 1;
-                    return found.chunks().iter().map(Chunk::size).sum();
+                    return usize::try_from(found.bytes()).unwrap_or(usize::MAX);
                 }
-                let chunks: Vec<Option<Chunk>> = found.chunks().iter().cloned().map(Some).collect();
-                let leaves = found.chunks().iter().map(Chunk::digest).collect();
+                let chunks = found.chunks();
+                let leaves = chunks.iter().map(Chunk::digest).collect();
+                let chunks = chunks.into_iter().map(Some).collect();
                 *part = Part::Listed { leaves, chunks, is_looked_at: false };
                 self.look_at(section)
             }
@@ -602,8 +607,8 @@ impl Goal {
     fn complete(&mut self, section: usize) {
         let Part::Listed { chunks, is_looked_at: true, .. } = &mut self.sections[section] else { return };
         if chunks.iter().all(Option::is_some) {
-            let chunks = std::mem::take(chunks).into_iter().flatten().collect();
-            self.sections[section] = Part::Whole(Section::new(chunks));
+            let chunks = Vec::from_iter(std::mem::take(chunks).into_iter().flatten());
+            self.sections[section] = Part::Whole(Section::new(&chunks));
             self.missing -= 1;
         }
     }
@@ -634,8 +639,8 @@ fn wants(sections: &[Part], place: u32) -> Option<Digest> {
     }
 }
 
-/// Takes the first missing items, as many as fit into a question.
-fn first_of(left: &mut VecDeque<u32>, is_missing: impl Fn(u32) -> bool) -> Vec<u32> {
+/// Takes the first missing items, as many as fit into a question. `None` if there is none.
+fn first_of(left: &mut VecDeque<u32>, is_missing: impl Fn(u32) -> bool) -> Option<Vec<u32>> {
     let mut first = Vec::new();
     while first.len() < ASKED_MAX
         && let Some(next) = left.pop_front()
@@ -644,7 +649,7 @@ fn first_of(left: &mut VecDeque<u32>, is_missing: impl Fn(u32) -> bool) -> Vec<u
             first.push(next);
         }
     }
-    first
+    (!first.is_empty()).then_some(first)
 }
 
 /// Puts missing items back to the front of the queue. Returns whether there were any.

@@ -147,6 +147,10 @@ pub enum Event {
     },
     /// Result of [`Effect::Measure`]; see [`smr_exec::host::Observation::growth`].
     Growth(Option<i64>),
+    /// The bytes that the store has, and could get on its [disk](crate::disks).
+    Disk {
+        bytes: u64,
+    },
     /// The application stands still for a while: rounds of its scheduler wait for further commands.
     Starving,
     /// By this machine's clock, a command's timer has expired.

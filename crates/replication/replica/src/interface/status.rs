@@ -155,6 +155,8 @@ pub struct Status {
     pub sessions: usize,
     /// Bytes of the application's state at the last checkpoint.
     pub state_bytes: u64,
+    /// The limit of the state that follows from the [disks](crate::disks).
+    pub state_room: Option<u64>,
     /// Commands of clients that the log has admitted. Repeats do not count.
     pub admitted_commands: u64,
     pub share: bool,

@@ -147,6 +147,9 @@ impl Releases {
 
     /// Keeps a restored state at rest if the log names another program.
     pub(crate) fn note_state(&mut self, system: &SystemState, state: &[Chunk], cx: &mut Context) {
+        if system.staging.staged.is_some() || !system.programs.is_state_of(&self.releasing.running.program) {
+            Chunk::distrust(state);
+        }
         self.releasing.resting = self.other_program_in(system).map(|_| state.to_vec());
         self.forget_switch(cx);
         if !self.is_successor_in(system) {

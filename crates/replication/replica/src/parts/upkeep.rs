@@ -13,4 +13,6 @@ pub(crate) struct Upkeep {
     erasing: Erasing,
     /// Whether this replica has voted against the size of the state in this period.
     has_offered_size: bool,
+    /// The last [`Event::Disk`](crate::Event::Disk).
+    disk_bytes: Option<u64>,
 }

@@ -265,7 +265,8 @@ impl Replica {
         slot.work.rules.stops.extend(started.stops.iter().map(|stop| stop.place.clone()));
         slot.stops.clone_from(&started.stops);
         slot.work.rules.supervision.paused = self.cx.system.confirmation.quarantines.paused(now).collect();
-        slot.work.rules.supervision.state_bytes_max = self.cx.config.state_bytes_max;
+        slot.work.rules.supervision.state_bytes_max =
+            self.cx.system.size.bytes_max(&self.cx.config).unwrap_or(0);
         slot.work.rules.supervision.mode = mode_of(&started, &self.cx);
         if self.cx.system.confirmation.carried().any(|work| !matches!(work, Work::Reversal(_))) {
             self.note_tasks(slot.work.slot.next());

@@ -102,6 +102,7 @@ impl Replica {
                 self.on_executed(slot, Report { outcomes, late, results, words }, end);
             }
             Event::Stuck { slot, observed } => self.confirming.on_stuck(slot, observed),
+            Event::Disk { bytes } => self.upkeep.on_disk(bytes),
             Event::Growth(growth) => self.upkeep.on_growth(growth, &view!(self), &mut self.cx),
             Event::Starving => {
                 self.transition.note_starving(&self.cx);

@@ -72,6 +72,7 @@ impl Replica {
             waiting: ordering.waiting,
             sessions: self.cx.system.sessions.len(),
             state_bytes: self.cx.system.size.bytes(),
+            state_room: self.cx.system.size.room(),
             admitted_commands: self.cx.system.commands,
             share: self.keys.present().is_some_and(|held| held.share.is_some()),
             old_shares: old_shares(&self.cx),

@@ -212,7 +212,7 @@ impl Replica {
     pub(super) fn on_chunks_query(&mut self, from: ReplicaId, slot: Slot, places: &[u32]) {
         self.checkpoints.pin(from, slot);
         let Some(image) = self.checkpoints.certified_image(slot) else { return };
-        let chunks = self.as_fits(places, |place| image.chunk(place).cloned(), Chunk::size);
+        let chunks = self.as_fits(places, |place| image.chunk(place), Chunk::size);
         if !chunks.is_empty() {
             self.cx.send(from, PeerMessage::Chunks { slot, chunks });
         }

@@ -169,6 +169,11 @@ impl Programs {
         }
     }
 
+    /// Whether the last command has run under a version that has this build. True if the log names none.
+    pub(crate) fn is_state_of(&self, build: &Digest) -> bool {
+        self.last().is_none_or(|last| last.builds.contains(build) && self.command >= last.from)
+    }
+
     /// The last checkpoint, if no command lies above it. Another program may begin with its state.
     pub fn rests_after(&self) -> Option<Slot> {
         (!self.released.is_empty() && self.command <= self.checkpoint).then_some(self.checkpoint)

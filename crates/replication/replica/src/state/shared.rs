@@ -104,7 +104,7 @@ mod tests {
     fn an_encoded_value_is_encoded_again_from_time_to_time() {
         let value = Shared::new([7_u64; 8]);
         let right = value.sections();
-        let wrong = vec![Section::new(vec![right[0].chunks()[0].flipped(77)])];
+        let wrong = vec![Section::new(&[right[0].chunks()[0].flipped(77)])];
         let flipped = Written { sections: wrong.clone(), uses_left: SOUND_WITHIN_CUTS - 1 };
         *value.0.written.lock().expect("not poisoned") = Some(flipped);
         let found = (1..=SOUND_WITHIN_CUTS).find(|_| value.sections() == right);

@@ -25,8 +25,6 @@ pub use crate::state::system::stored::Unreadable;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     sections: Vec<Section>,
-    /// Number of chunks up to the end of each section.
-    ends: Vec<usize>,
     bytes: u64,
     tree: merkle::Tree,
 }
@@ -73,12 +71,8 @@ impl Snapshot {
 
     pub fn of_sections(sections: Vec<Section>) -> Snapshot {
         let tree = merkle::Tree::new(sections.iter().map(Section::digest).collect());
-        let ends = sections.iter().scan(0, |end, section| {
-            *end += section.chunks().len();
-            Some(*end)
-        });
         let bytes = sections.iter().map(Section::bytes).sum();
-        Snapshot { ends: ends.collect(), bytes, sections, tree }
+        Snapshot { bytes, sections, tree }
     }
 
     /// The digest that a checkpoint certifies.
@@ -99,28 +93,14 @@ impl Snapshot {
         &self.sections
     }
 
-    pub fn chunk(&self, place: u32) -> Option<&Chunk> {
+    pub fn chunk(&self, place: u32) -> Option<Chunk> {
         let (section, chunk) = at_place(place);
-        self.sections.get(section)?.chunks().get(chunk)
+        self.sections.get(section)?.chunk(chunk)
     }
 
     /// Bytes of all chunks.
     pub fn bytes(&self) -> u64 {
         self.bytes
-    }
-
-    pub fn chunk_count(&self) -> usize {
-        self.ends.last().copied().unwrap_or_default()
-    }
-
-    /// The chunk at `index`, counted over all sections.
-    ///
-    /// # Panics
-    /// If the snapshot has no such chunk.
-    pub fn nth_chunk(&self, index: usize) -> &Chunk {
-        let section = self.ends.partition_point(|end| *end <= index);
-        let chunks = self.sections[section].chunks();
-        &chunks[index + chunks.len() - self.ends[section]]
     }
 
     /// The number with which the system state begins; see [`crate::FORMAT`]. `None` if there is none.
@@ -134,14 +114,16 @@ impl Snapshot {
     /// # Errors
     /// The chunks are no valid state, or one of another format.
     pub fn read(&self) -> Result<(SystemState, Vec<Chunk>), Unreadable> {
-        let chunks = Section::flat(&self.sections);
+        let mut chunks = Section::flat(&self.sections);
         let (bytes, others) = Chunk::split_others(&chunks).ok_or("it ends too soon".to_owned())?;
         let mut system = SystemState::read(&bytes)?;
         let (sessions, others) = Sessions::read(others)?;
         let (idempotency, others) = IdempotencyKeys::read(others)?;
         let application = system.web.read_logins(others)?;
         let size = StateSize::new(&system, state_bytes(application));
-        Ok((SystemState { sessions, idempotency, size, ..system }, application.to_vec()))
+        let of_system = chunks.len() - application.len();
+        chunks.drain(..of_system);
+        Ok((SystemState { sessions, idempotency, size, ..system }, chunks))
     }
 
     /// A block of the tree's leaves, with its Merkle path.
@@ -157,22 +139,23 @@ impl Snapshot {
 
     /// The number of chunks of each section.
     pub fn lengths(&self) -> Vec<u8> {
-        let length =
-            |section: &Section| u8::try_from(section.chunks().len()).expect("a section has few chunks");
+        let length = |section: &Section| u8::try_from(section.count()).expect("a section has few chunks");
         self.sections.iter().map(length).collect()
     }
 
     /// Restores a snapshot and its certificate from disk. It decodes no chunk, so the snapshot may have any
     /// [format](Snapshot::format).
-    pub fn of_kept(header: &[u8], chunks: Vec<Chunk>) -> Result<(CheckpointCertificate, Snapshot), NoState> {
+    pub fn of_kept(
+        header: &[u8],
+        mut chunks: &[Chunk],
+    ) -> Result<(CheckpointCertificate, Snapshot), NoState> {
         let Header { certificate, lengths } =
             smr_wire::decode(header, header.len()).map_err(|error| NoState::Foreign(error.to_string()))?;
         let fits = lengths.iter().all(|length| (1..=SECTION_CHUNKS_MAX).contains(&usize::from(*length)));
         if !fits || lengths.iter().map(|length| usize::from(*length)).sum::<usize>() != chunks.len() {
             return Err(NoState::Changed);
         }
-        let mut chunks = chunks.into_iter();
-        let section = |length: u8| Section::new(chunks.by_ref().take(length.into()).collect());
+        let section = |length: u8| Section::new(chunks.split_off(..usize::from(length)).expect("it fits"));
         let state = Snapshot::of_sections(lengths.into_iter().map(section).collect());
         if state.digest() != certificate.checkpoint.digest {
             return Err(NoState::Changed);

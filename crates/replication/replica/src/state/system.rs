@@ -1,6 +1,7 @@
 //! The replicated state besides that of the application. Only the log changes it, and checkpoints cover it.
 
 pub mod adoption;
+pub mod disks;
 pub mod erasure;
 pub mod purging;
 pub mod resharing;
@@ -33,6 +34,7 @@ use crate::state::rights::Rights;
 use crate::state::sessions::{LogPosition, Sessions};
 use crate::state::staging::{StageVote, Staging};
 use crate::state::system::adoption::Adoption;
+use crate::state::system::disks::{Disks, Report};
 use crate::state::system::erasure::{Erasure, NextKey};
 use crate::state::system::purging::{Need, Purging};
 use crate::state::system::resharing::ResharingState;
@@ -77,6 +79,7 @@ pub struct SystemState {
     pub purging: Purging,
     /// Those of the current epoch, from the first announcement on.
     pub reply_keys: Option<ReplyKeys>,
+    pub disks: Disks,
 }
 
 /// A command of a replica to the replicated system. A signed entry carries it. The numbers that are
@@ -144,6 +147,11 @@ pub enum SystemCommand {
         need: Need,
     } = 26,
     ReplyKey(Announcement) = 27,
+    /// The bytes of state that the [disk](crate::disks) of the author can hold. `end` is as in a fill marker.
+    Room {
+        end: Slot,
+        bytes: Report,
+    } = 28,
 }
 
 /// Most bytes of a system command, so that its entry has room for author and signature.
@@ -181,6 +189,7 @@ impl SystemState {
             web: Web::default(),
             purging: Purging::default(),
             reply_keys: None,
+            disks: Disks::default(),
         }
     }
 
@@ -229,6 +238,12 @@ impl SystemState {
         self.results = Digest::of("SMRCLOUD-RESULTS-V1", &parts);
     }
 
+    /// The limit of the state that follows from the disks of the current members.
+    pub fn room(&self) -> Option<u64> {
+        let current = self.configurations.current();
+        self.disks.limit(current.members.len(), current.faults.into())
+    }
+
     /// Applies a command of `author`. `None` if it has no effect now.
     pub fn apply(
         &mut self,
@@ -259,6 +274,10 @@ impl SystemState {
             SystemCommand::Resized { last } => {
                 let voters = self.size.vote(author, last);
                 return (voters >= rules.group.one_correct()).then_some(Applied::Checkpoint);
+            }
+            SystemCommand::Room { bytes, .. } => {
+                self.disks.note(author, bytes);
+                return None;
             }
             SystemCommand::Renew { .. } => {
                 // By agreed time: the author's clock may be wrong, or the certificate already renewed.

@@ -1,21 +1,19 @@
-//! A chunk file is written once and never changed. Tables refer to it, and contain the checksum of its index.
+//! A chunk file is written once, and changed only by a repair. It has chunks and their [lists](super::list).
 //!
 //! ```text
-//!   0: sheet | 512: chunk chunk ... | index: for each chunk name (32) | length (4) | crc (4)
+//!   0: sheet | 512: chunk chunk ... list | chunk ... list | ...
 //! ```
 //!
-//! All checksums start with the number of the file, and those of chunks also with the position in the index.
-//! So bytes of another file or position do not pass as a chunk of this one.
+//! Each checksum starts with the number of the file and the offset. So bytes of another place do not pass.
 
 use std::io;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::{ChunkName, ChunkPlace};
 use crate::disk::Disk;
 use crate::error::{Damage, Fault, StoreError};
 use crate::names;
-use crate::sheet::{self, SHEET_BYTES, Sheet, word};
+use crate::sheet::{self, SHEET_BYTES, Sheet};
 
 /// A file is synced each time so many bytes were written. A single sync of a whole file would delay those of
 /// the log on the same disk.
@@ -23,54 +21,51 @@ const SYNC_EVERY_BYTES: u64 = 4 << 20;
 
 /// Bytes per read or write, unless a single chunk is larger. A block stays in the processor's cache while its
 /// chunks are verified and copied.
-const BLOCK_BYTES: usize = 256 << 10;
-
-/// Bytes of an index entry.
-pub(super) const INDEX_ENTRY_BYTES: usize = 40;
+pub(super) const BLOCK_BYTES: usize = 256 << 10;
 
 /// A table's reference to a chunk file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, BorshSerialize, BorshDeserialize)]
 pub(super) struct FileRef {
     pub(super) number: u64,
-    pub(super) chunks: u32,
-    /// Offset of the index, directly behind the chunks.
-    index_at: u64,
-    index_crc: u32,
+    pub(super) length: u64,
+    /// The [weight](Spot::weight) of all that it has.
+    pub(super) weight: u64,
+    /// That of the part which the checkpoint needs.
+    pub(super) live: u64,
 }
 
-impl FileRef {
-    pub(super) fn chunk_bytes(&self) -> u64 {
-        self.index_at - SHEET_BYTES as u64
-    }
-
-    /// Length of the whole file.
-    pub(super) fn bytes(&self) -> u64 {
-        self.index_at.saturating_add(u64::from(self.chunks) * INDEX_ENTRY_BYTES as u64)
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct IndexEntry {
-    pub(super) name: ChunkName,
-    pub(super) spot: Spot,
-}
-
-/// The place of a chunk in its file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Spot {
-    pub(super) offset: u64,
-    pub(super) bytes: u32,
+/// The place of a chunk or of a list.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, BorshSerialize, BorshDeserialize)]
+pub struct Spot {
+    /// Its number.
+    pub file: u64,
+    pub offset: u64,
+    pub bytes: u32,
     crc: u32,
 }
 
 impl Spot {
+    pub(super) fn file_name(&self) -> String {
+        names::chunk_file(self.file)
+    }
+
+    /// One more than its bytes, so that an empty chunk keeps its file too.
+    pub(super) fn weight(&self) -> u64 {
+        u64::from(self.bytes) + 1
+    }
+
     fn end(&self) -> u64 {
         self.offset + u64::from(self.bytes)
     }
 
-    /// Whether `bytes` match the length and checksum of this chunk.
-    fn is(&self, number: u64, index: usize, bytes: &[u8]) -> bool {
-        bytes.len() == self.bytes as usize && self.crc == chunk_crc(number, index, bytes)
+    pub(super) fn verified<'a>(&self, bytes: &'a [u8]) -> Result<&'a [u8], Damage> {
+        let is_right =
+            bytes.len() == self.bytes as usize && self.crc == checksum(self.file, self.offset, bytes);
+        is_right.then_some(bytes).ok_or_else(|| self.damage())
+    }
+
+    pub(super) fn damage(&self) -> Damage {
+        Damage::new(&self.file_name(), self.offset, Fault::Chunk)
     }
 }
 
@@ -85,14 +80,9 @@ impl Sheet for ChunkSheet {
     const MAGIC: [u8; 8] = *b"smr-chnk";
 }
 
-fn chunk_crc(number: u64, index: usize, chunk: &[u8]) -> u32 {
-    let of_place =
-        crc32c::crc32c_append(crc32c::crc32c(&number.to_le_bytes()), &(index as u64).to_le_bytes());
-    crc32c::crc32c_append(of_place, chunk)
-}
-
-fn index_crc(number: u64, index: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&number.to_le_bytes()), index)
+pub(super) fn checksum(number: u64, place: u64, bytes: &[u8]) -> u32 {
+    let of_place = crc32c::crc32c_append(crc32c::crc32c(&number.to_le_bytes()), &place.to_le_bytes());
+    crc32c::crc32c_append(of_place, bytes)
 }
 
 /// Writes a chunk file under a temporary name.
@@ -100,8 +90,7 @@ fn index_crc(number: u64, index: &[u8]) -> u32 {
 pub(super) struct ChunkFileWriter {
     number: u64,
     made: String,
-    index: Vec<u8>,
-    chunks: u32,
+    weight: u64,
     /// Bytes that are not written yet. They belong at `written`.
     buffer: Vec<u8>,
     written: u64,
@@ -117,26 +106,19 @@ impl ChunkFileWriter {
         let made = names::temporary(&names::chunk_file(number));
         disk.create(&made, 0).map_err(|e| StoreError::io(&made, "making", e))?;
         let buffer = sheet::encode(&ChunkSheet { owner, number });
-        Ok(ChunkFileWriter { number, made, index: Vec::new(), chunks: 0, buffer, written: 0, synced: 0 })
+        Ok(ChunkFileWriter { number, made, weight: 0, buffer, written: 0, synced: 0 })
     }
 
-    pub(super) fn bytes(&self) -> u64 {
-        self.written + self.buffer.len() as u64 - SHEET_BYTES as u64
+    pub(super) fn weight(&self) -> u64 {
+        self.weight
     }
 
-    /// Appends a chunk. Returns its position in the index.
-    pub(super) fn add<D: Disk>(
-        &mut self,
-        disk: &mut D,
-        name: &ChunkName,
-        chunk: &[u8],
-    ) -> Result<u32, StoreError> {
-        let place = self.chunks;
-        let length = u32::try_from(chunk.len()).expect("the configuration limits chunks to 1 GiB");
-        self.index.extend_from_slice(name);
-        self.index.extend_from_slice(&length.to_le_bytes());
-        self.index.extend_from_slice(&chunk_crc(self.number, place as usize, chunk).to_le_bytes());
-        self.chunks += 1;
+    /// Appends a chunk or a list.
+    pub(super) fn add<D: Disk>(&mut self, disk: &mut D, chunk: &[u8]) -> Result<Spot, StoreError> {
+        let (file, offset) = (self.number, self.written + self.buffer.len() as u64);
+        let bytes = u32::try_from(chunk.len()).expect("the configuration limits chunks to 1 GiB");
+        let spot = Spot { file, offset, bytes, crc: checksum(file, offset, chunk) };
+        self.weight += spot.weight();
         if self.buffer.len() + chunk.len() > BLOCK_BYTES {
             self.write_buffer(disk)?;
         }
@@ -145,18 +127,14 @@ impl ChunkFileWriter {
         } else {
             self.buffer.extend_from_slice(chunk);
         }
-        Ok(place)
+        Ok(spot)
     }
 
-    /// Appends the index and syncs the file, which keeps its temporary name.
+    /// Syncs the file, which keeps its temporary name.
     pub(super) fn finish<D: Disk>(mut self, disk: &mut D) -> Result<FileRef, StoreError> {
         self.write_buffer(disk)?;
-        let index_at = self.written;
-        let index = std::mem::take(&mut self.index);
-        self.write(disk, &index)?;
         self.sync(disk)?;
-        let index_crc = index_crc(self.number, &index);
-        Ok(FileRef { number: self.number, chunks: self.chunks, index_at, index_crc })
+        Ok(FileRef { number: self.number, length: self.written, weight: self.weight, live: self.weight })
     }
 
     fn write_buffer<D: Disk>(&mut self, disk: &mut D) -> Result<(), StoreError> {
@@ -185,59 +163,46 @@ impl ChunkFileWriter {
     }
 }
 
-/// Reads the index of the file to which a table refers.
-pub(super) fn read_index<D: Disk>(
-    disk: &D,
-    owner: [u8; 32],
-    file: &FileRef,
-) -> Result<Vec<IndexEntry>, Damage> {
-    let name = names::chunk_file(file.number);
+/// Checks the header of the file with this number, and returns its name.
+pub(super) fn check_sheet<D: Disk>(disk: &D, owner: [u8; 32], number: u64) -> Result<String, Damage> {
+    let name = names::chunk_file(number);
     let sheet = sheet::decode::<ChunkSheet>(&read(disk, &name, 0, SHEET_BYTES)?);
-    if sheet != Ok(ChunkSheet { owner, number: file.number }) {
-        return Err(Damage::new(&name, 0, Fault::Header));
+    if sheet == Ok(ChunkSheet { owner, number }) {
+        Ok(name)
+    } else {
+        Err(Damage::new(&name, 0, Fault::Header))
     }
-    let bytes = (file.chunks as usize).saturating_mul(INDEX_ENTRY_BYTES);
-    let index = read(disk, &name, file.index_at, bytes)?;
-    if index.len() != bytes || index_crc(file.number, &index) != file.index_crc {
-        return Err(Damage::new(&name, file.index_at, Fault::Index));
-    }
-    let mut offset = SHEET_BYTES as u64;
-    let entries = index.as_chunks::<INDEX_ENTRY_BYTES>().0.iter().map(|entry| {
-        let spot = Spot { offset, bytes: word(entry, 32), crc: word(entry, 36) };
-        offset = spot.end();
-        IndexEntry { name: entry[..32].try_into().expect("32 bytes"), spot }
-    });
-    Ok(entries.collect())
 }
 
-/// Reads and verifies the `wanted` chunks of a file, and passes each to `take` with its tag. They are given
-/// by their positions in the index, in ascending order.
-pub(super) fn read_chunks<D: Disk, T: Copy>(
+/// Checks the header of a file, and that its end is there.
+pub(super) fn check<D: Disk>(disk: &D, owner: [u8; 32], file: &FileRef) -> Result<(), Damage> {
+    let (name, last) = (check_sheet(disk, owner, file.number)?, file.length.saturating_sub(1));
+    if read(disk, &name, last, 1)?.is_empty() { Err(Damage::new(&name, last, Fault::Chunk)) } else { Ok(()) }
+}
+
+/// Reads and verifies chunks. Those that lie close behind each other take one read.
+pub(super) fn read_all<D: Disk, C>(
     disk: &D,
-    owner: [u8; 32],
-    file: &FileRef,
-    mut wanted: &[(usize, T)],
-    mut take: impl FnMut(T, ChunkPlace<'_>, &[u8]),
-) -> Result<(), Damage> {
-    let (name, entries) = (names::chunk_file(file.number), read_index(disk, owner, file)?);
-    while let [(first, _), rest @ ..] = wanted {
-        let from = entries[*first].spot.offset;
-        let more = rest.partition_point(|(index, _)| entries[*index].spot.end() - from <= BLOCK_BYTES as u64);
-        let bytes = read(disk, &name, from, length(entries[wanted[more].0].spot.end() - from))?;
-        for (index, tag) in &wanted[..=more] {
-            let spot = &entries[*index].spot;
-            let chunk = bytes.get(length(spot.offset - from)..length(spot.end() - from));
-            let chunk = chunk.filter(|chunk| spot.is(file.number, *index, chunk));
-            let place = ChunkPlace { file: &name, offset: spot.offset };
-            take(*tag, place, chunk.ok_or_else(|| damaged_chunk(&name, *index, spot))?);
+    mut spots: &[Spot],
+    mut load: impl FnMut(&[u8]) -> C,
+) -> Result<Vec<C>, Damage> {
+    let mut loaded = Vec::with_capacity(spots.len());
+    while let [first, rest @ ..] = spots {
+        let is_near = |spot: &&Spot| {
+            spot.file == first.file
+                && spot.offset >= first.offset
+                && spot.end() - first.offset <= BLOCK_BYTES as u64
+        };
+        let (run, later) = spots.split_at(1 + rest.iter().take_while(is_near).count());
+        let end = run.iter().map(Spot::end).fold(0, u64::max);
+        let bytes = read(disk, &first.file_name(), first.offset, length(end - first.offset))?;
+        for spot in run {
+            let chunk = bytes.get(length(spot.offset - first.offset)..length(spot.end() - first.offset));
+            loaded.push(load(spot.verified(chunk.ok_or_else(|| spot.damage())?)?));
         }
-        wanted = &rest[more..];
+        spots = later;
     }
-    Ok(())
-}
-
-fn damaged_chunk(name: &str, index: usize, spot: &Spot) -> Damage {
-    Damage::new(name, spot.offset, Fault::Chunk { chunk: index })
+    Ok(loaded)
 }
 
 /// Reads from the disk, and reports a failure as damage.
@@ -252,6 +217,6 @@ pub(super) fn read<D: Disk>(disk: &D, file: &str, offset: u64, bytes: usize) -> 
 }
 
 /// The length of a range within a block or chunk.
-fn length(bytes: u64) -> usize {
+pub(super) fn length(bytes: u64) -> usize {
     usize::try_from(bytes).expect("no more than a chunk")
 }

@@ -2,11 +2,9 @@
 
 use std::os::unix::fs::symlink;
 
-use rustix::process::Signal;
-
 use super::sdk::PYTHON;
 use super::service::{Counting, Service};
-use crate::processes::deployed::{PAXOS, PBFT, signal};
+use crate::processes::deployed::{PAXOS, PBFT, stop_unless_ended};
 use crate::processes::until;
 
 const PROGRAM: &str = r#"
@@ -71,7 +69,7 @@ async fn writes_use_two_processes_and_pass_reads_that_wait_and_processes_that_en
     counting.judge().await;
 
     // The time limit of a command is beyond that of this test.
-    (0..3).flat_map(|replica| service.applications(replica)).for_each(|pid| signal(pid, Signal::STOP));
+    (0..3).flat_map(|replica| service.applications(replica)).for_each(stop_unless_ended);
     assert_eq!(service.call("add").await, service.call("count").await);
 }
 

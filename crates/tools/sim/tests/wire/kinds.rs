@@ -72,7 +72,7 @@ kinds! { ContactFrame: ReplyKeys;
 }
 kinds! { SystemCommand:
     Ceremony Fill Rejoin Attested Renew RejoinInZone NextKey Resized TimerCredit
-    Confirm Doubt Repair Adopt Staged ProviderKeys Purge ReplyKey;
+    Confirm Doubt Repair Adopt Staged ProviderKeys Purge ReplyKey Room;
 }
 
 /// Its kinds are the tags beyond which its decoder reads.

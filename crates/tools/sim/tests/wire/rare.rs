@@ -173,6 +173,7 @@ pub(crate) fn system_commands(genesis: &Genesis) -> Vec<SystemCommand> {
         SystemCommand::Purge { end: Slot(8), need: smr_replica::purging::Need::Files },
         SystemCommand::ProviderKeys(KeyReport { issuer: "id".into(), fetched: at, keys: [].into() }),
         SystemCommand::Resized { last: slot },
+        SystemCommand::Room { end: slot, bytes: Some(1) },
         SystemCommand::Renew { issued: at },
         SystemCommand::Rejoin(readmission),
         SystemCommand::RejoinInZone(Box::new(ZoneReadmission { readmission, grant })),

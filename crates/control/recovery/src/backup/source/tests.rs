@@ -64,7 +64,7 @@ async fn source(snapshot: &Arc<Snapshot>, change: fn(Part) -> Part) -> Client {
 
 #[tokio::test]
 async fn sections_that_a_replica_changed_come_from_another_one() {
-    let section = |number: u8| Section::new((0..3).map(|chunk| Chunk::new(vec![number, chunk])).collect());
+    let section = |number: u8| Section::new(&[0, 1, 2].map(|chunk| Chunk::new(vec![number, chunk])));
     let snapshot = Arc::new(Snapshot::of_sections((0..20).map(section).collect()));
     let checkpoint = Checkpoint { slot: Slot(8), digest: snapshot.digest() };
     let certificate = CheckpointCertificate { checkpoint, votes: Vec::new() };

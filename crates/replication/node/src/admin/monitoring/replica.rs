@@ -145,7 +145,7 @@ fn of_status(page: &mut Exposition, status: &NodeStatus) {
     page.gauge("smrcloud_sessions", "Sessions of clients.").is(status.sessions);
     page.gauge("smrcloud_state_bytes", "Size of the application's state at the last checkpoint.")
         .is(status.state_bytes.unwrap_or_default());
-    page.gauge("smrcloud_state_limit_bytes", "The setting state_bytes_max; 0 without a limit.")
+    page.gauge("smrcloud_state_limit_bytes", "state_bytes_max, or the room on disk if that is near; else 0.")
         .is(status.state_bytes_max().unwrap_or_default());
     let cache = cache::current();
     page.gauge("smrcloud_cache_bytes", "Memory of the state's pages; 0 for a service in memory.")

@@ -87,14 +87,14 @@ impl Conversation {
     /// # Errors
     /// As [`Conversation::receive`].
     pub fn receive_state(&mut self) -> io::Result<Snapshot> {
-        state_of(self.receive()?).ok_or_else(|| io::ErrorKind::InvalidData.into())
+        state_of(&self.receive::<Vec<_>>()?).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 }
 
 /// The state with these chunks in its sections. `None` if no state has that shape.
 #[must_use]
-pub fn state_of(sections: Vec<Vec<Chunk>>) -> Option<Snapshot> {
+pub fn state_of(sections: &[Vec<Chunk>]) -> Option<Snapshot> {
     let fits = sections.iter().all(|chunks| (1..=SECTION_CHUNKS_MAX).contains(&chunks.len()));
     (fits && !sections.is_empty())
-        .then(|| Snapshot::of_sections(sections.into_iter().map(Section::new).collect()))
+        .then(|| Snapshot::of_sections(sections.iter().map(|chunks| Section::new(chunks)).collect()))
 }

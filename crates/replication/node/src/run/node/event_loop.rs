@@ -465,7 +465,9 @@ impl EventLoop {
                     self.gate.written(ticket);
                 }
             }
-            Effect::Keep { certificate, image } => disk.keep(&certificate, image),
+            Effect::Keep { certificate, image } => {
+                disk.keep(&certificate, image, self.replica.config().checkpoint_bytes);
+            }
             Effect::Prune { slot, standing } => disk.prune(slot, &standing),
             effect => {
                 self.charge_held(&effect);

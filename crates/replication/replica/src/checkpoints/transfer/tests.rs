@@ -100,7 +100,7 @@ fn own_valid_chunks_are_not_fetched() {
     // The last local section has other chunks, and some of the right ones.
     let mut sections = state.sections().to_vec();
     let last: Vec<Chunk> = sections.pop().unwrap().chunks()[..30].to_vec();
-    sections.push(Section::new([vec![Chunk::new(b"of no use".to_vec())], last].concat()));
+    sections.push(Section::new(&[vec![Chunk::new(b"of no use".to_vec())], last].concat()));
     transfer.has_at_hand(&sections);
     let asks = named(&state, &mut transfer);
     assert_eq!(transfer.progress(), Some((15, 16)));

@@ -1,4 +1,5 @@
-//! Watches the live size of the state, and votes for a checkpoint; see [`crate::state_size`].
+//! Watches the live size of the state and the room for it, and votes for a checkpoint; see
+//! [`crate::state_size`] and [`crate::disks`].
 
 use super::Upkeep;
 use crate::interface::effect::Effect;
@@ -10,7 +11,8 @@ use crate::state::system::state_size::Estimate;
 impl Upkeep {
     /// Measures after an executed slot, so that the state exceeds a limit by little.
     pub(crate) fn watch_limit(&self, view: &View, cx: &mut Context) {
-        if cx.config.state_bytes_max > 0 && self.may_vote_on_size(view, cx) {
+        let has_limit = cx.system.size.bytes_max(&cx.config).or_else(|| cx.system.room()).is_some();
+        if has_limit && self.may_vote_on_size(view, cx) {
             cx.effects.push(Effect::Measure);
         }
     }
@@ -18,16 +20,31 @@ impl Upkeep {
     /// Ends a period. A full pool may have dropped the vote.
     pub(crate) fn tick_state_size(&mut self, view: &View, cx: &mut Context) {
         self.has_offered_size = false;
-        if cx.system.size.is_watched(&cx.config) && self.may_vote_on_size(view, cx) {
+        if !self.may_vote_on_size(view, cx) {
+            return;
+        }
+        let (me, end, state_bytes) = (cx.local.me, cx.system.slot, cx.system.size.bytes());
+        // A service in memory may have the reports of the one whose backup it began with.
+        let disk_bytes = if cx.genesis.durable { self.disk_bytes } else { Some(u64::MAX) };
+        if let Some(bytes) = disk_bytes.and_then(|disk| cx.system.disks.next_report(me, disk, state_bytes)) {
+            view.slots.offer_system(&SystemCommand::Room { end, bytes }, cx);
+        }
+        if cx.system.size.is_watched(&cx.config) || cx.system.room().is_some() {
             cx.effects.push(Effect::Measure);
         }
+    }
+
+    pub(crate) fn on_disk(&mut self, bytes: u64) {
+        self.disk_bytes = Some(bytes);
     }
 
     pub(crate) fn on_growth(&mut self, growth: Option<i64>, view: &View, cx: &mut Context) {
         let unmeasured =
             Estimate::Unmeasured { time: cx.system.time, log_bytes: view.slots.bytes_since_checkpoint() };
         let estimate = growth.map_or(unmeasured, Estimate::Growth);
-        if self.may_vote_on_size(view, cx) && cx.system.size.is_outdated(estimate, &cx.config) {
+        let size = &cx.system.size;
+        let is_due = size.is_outdated(estimate, &cx.config) || size.needs_room(cx.system.room(), estimate);
+        if is_due && self.may_vote_on_size(view, cx) {
             self.has_offered_size = true;
             view.slots.offer_system(&SystemCommand::Resized { last: cx.system.size.slot() }, cx);
         }

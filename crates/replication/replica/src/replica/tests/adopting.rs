@@ -22,7 +22,7 @@ fn replica(me: u8, state: u8) -> Replica {
     replica.slots.set_executed(SLOT);
     replica.cx.system.size = StateSize::new(&replica.cx.system, 0);
     replica.adopting.note_checkpoint(SLOT, Some(ReplicaId(0)));
-    replica.on_chunked(SLOT, 0, Ok(Snapshot::of_sections(vec![Section::new(vec![Chunk::new(vec![state])])])));
+    replica.on_chunked(SLOT, 0, Ok(Snapshot::of_sections(vec![Section::new(&[Chunk::new(vec![state])])])));
     replica
 }
 

@@ -1,4 +1,5 @@
-//! The size of the application's state, by which all replicas apply `state_bytes_max` alike.
+//! The size of the application's state, by which all replicas apply its limit alike. That is
+//! `state_bytes_max`, or the room on the [disks](crate::disks) at the last checkpoint if that is less.
 //!
 //! ```text
 //!   checkpoint --> its size counts for all slots up to the next checkpoint
@@ -32,6 +33,7 @@ pub struct StateSize {
     slot: Slot,
     time: Timestamp,
     bytes: u64,
+    room: Option<u64>,
     voters: BTreeSet<ReplicaId>,
 }
 
@@ -47,7 +49,13 @@ pub enum Estimate {
 impl StateSize {
     /// At the checkpoint with the state `system`, in which the application has `bytes`.
     pub fn new(system: &SystemState, bytes: u64) -> StateSize {
-        StateSize { slot: system.slot, time: system.time, bytes, voters: BTreeSet::new() }
+        StateSize {
+            slot: system.slot,
+            time: system.time,
+            bytes,
+            room: system.room(),
+            voters: BTreeSet::new(),
+        }
     }
 
     pub fn slot(&self) -> Slot {
@@ -63,14 +71,24 @@ impl StateSize {
         self.bytes
     }
 
+    /// See [`SystemState::room`].
+    pub fn room(&self) -> Option<u64> {
+        self.room
+    }
+
+    /// The limit that is in force.
+    pub fn bytes_max(&self, config: &Config) -> Option<u64> {
+        self.room.into_iter().chain(Some(config.state_bytes_max).filter(|stated| *stated > 0)).min()
+    }
+
     /// Whether commands that may need space are refused.
     pub fn exceeds(&self, config: &Config) -> bool {
-        exceeds(self.bytes, config)
+        self.is_beyond_limit(self.bytes, config)
     }
 
     /// Whether any change could make the size outdated.
     pub fn is_watched(&self, config: &Config) -> bool {
-        config.state_bytes_max > 0 || self.bytes >= HALVING_BYTES_MIN
+        self.bytes_max(config).is_some() || self.bytes >= HALVING_BYTES_MIN
     }
 
     /// Whether a replica votes for a checkpoint with this estimate.
@@ -79,12 +97,23 @@ impl StateSize {
             Estimate::Growth(growth) => {
                 let live = self.bytes.saturating_add_signed(growth);
                 let has_halved = self.bytes >= HALVING_BYTES_MIN && live <= self.bytes / 2;
-                exceeds(live, config) != self.exceeds(config) || has_halved
+                self.is_beyond_limit(live, config) != self.exceeds(config) || has_halved
             }
             Estimate::Unmeasured { time, log_bytes } => {
-                time.since(self.time) >= UNMEASURED_MS && exceeds(self.bytes + log_bytes, config)
+                time.since(self.time) >= UNMEASURED_MS && self.is_beyond_limit(self.bytes + log_bytes, config)
             }
         }
+    }
+
+    /// Whether a replica votes for a checkpoint that puts another `room` in force. A state that does not grow
+    /// needs no lower one, and its disk may have no room for that checkpoint.
+    pub fn needs_room(&self, room: Option<u64>, estimate: Estimate) -> bool {
+        let growth = match estimate {
+            Estimate::Growth(growth) => u64::try_from(growth).unwrap_or(0),
+            Estimate::Unmeasured { log_bytes, .. } => log_bytes,
+        };
+        let [old, new] = [self.room, room].map(|room| room.unwrap_or(u64::MAX));
+        self.bytes + growth >= old.min(new) / 2 && (new > old || (new < old && growth > 0))
     }
 
     /// Counts an ordered vote against the size after slot `last`. Returns the number of voters.
@@ -96,10 +125,10 @@ impl StateSize {
     pub fn has_voted(&self, replica: ReplicaId) -> bool {
         self.voters.contains(&replica)
     }
-}
 
-fn exceeds(bytes: u64, config: &Config) -> bool {
-    config.state_bytes_max > 0 && bytes > config.state_bytes_max
+    fn is_beyond_limit(&self, bytes: u64, config: &Config) -> bool {
+        self.bytes_max(config).is_some_and(|bytes_max| bytes > bytes_max)
+    }
 }
 
 #[cfg(test)]
@@ -112,6 +141,15 @@ mod tests {
 
     fn limit(state_bytes_max: u64) -> Config {
         Config { state_bytes_max, ..Config::default() }
+    }
+
+    #[test]
+    fn another_room_needs_a_checkpoint_only_near_the_state_and_a_lower_one_only_if_it_grows() {
+        let needs =
+            |old, new, growth| StateSize { room: old, ..size(90) }.needs_room(new, Estimate::Growth(growth));
+        assert_eq!([0, 1, -5].map(|growth| needs(None, Some(10), growth)), [false, true, false]);
+        assert_eq!([Some(100), Some(101), None].map(|new| needs(Some(100), new, 0)), [false, true, true]);
+        assert!(!needs(None, Some(200), 1) && !needs(Some(200), None, 1));
     }
 
     #[test]

@@ -6,9 +6,10 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use smr_genesis::parameters::FORMAT;
 
 use super::SystemState;
+use super::disks::Disks;
 
 /// Without sessions, keys and logins, which have sections of their own, and without the size, which follows
-/// from the chunks.
+/// from the chunks. The disks take no bytes while none is reported.
 impl BorshSerialize for SystemState {
     fn serialize<W: io::Write>(&self, writer: &mut W) -> io::Result<()> {
         (FORMAT, self.slot, self.time, self.history, self.results).serialize(writer)?;
@@ -16,7 +17,8 @@ impl BorshSerialize for SystemState {
         (&self.configurations, &self.programs, &self.resharing, &self.rights, &self.erasure)
             .serialize(writer)?;
         (self.commands, &self.timers, &self.confirmation, &self.adoption).serialize(writer)?;
-        (&self.staging, &self.web, &self.purging, &self.reply_keys).serialize(writer)
+        (&self.staging, &self.web, &self.purging, &self.reply_keys).serialize(writer)?;
+        if self.disks.is_empty() { Ok(()) } else { self.disks.serialize(writer) }
     }
 }
 
@@ -37,6 +39,7 @@ impl SystemState {
         let (configurations, programs, resharing, rights, erasure) = read(bytes)?;
         let (commands, timers, confirmation, adoption) = read(bytes)?;
         let (staging, web, purging, reply_keys) = read(bytes)?;
+        let disks = if bytes.is_empty() { Disks::default() } else { read(bytes)? };
         if !bytes.is_empty() {
             return Err(Unreadable::Foreign("it has more fields than its format".to_owned()));
         }
@@ -67,6 +70,7 @@ impl SystemState {
             web,
             purging,
             reply_keys,
+            disks,
         })
     }
 }

@@ -1,6 +1,6 @@
 //! The expected contents of a store after it is opened, computed from the calls and their results.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use smr_store::{Disk, FileEntry, Found};
@@ -11,8 +11,8 @@ pub(super) const CHECKPOINTS_KEPT: usize = 2;
 /// merges files often.
 pub(super) const CHUNK_FILES_MAX: usize = 32;
 
-/// Bytes of a chunk's index entry.
-const INDEX_BYTES: usize = 40;
+/// Most that a chunk weighs beyond its bytes: an entry in a list, and the list itself.
+const LIST_BYTES: usize = 74;
 
 /// Bytes of a file's header.
 const SHEET_BYTES: usize = 512;
@@ -111,8 +111,7 @@ impl Expected {
         let files: Vec<&FileEntry> = files.iter().filter(|file| file.name.starts_with("ck-")).collect();
         let bytes: u64 = files.iter().map(|file| file.bytes).sum();
         let of_state = |slot: &u64| -> u64 {
-            let distinct: BTreeSet<&Vec<u8>> = self.checkpoints[slot].1.iter().collect();
-            distinct.iter().map(|chunk| (chunk.len() + INDEX_BYTES) as u64).sum()
+            self.checkpoints[slot].1.iter().map(|chunk| (chunk.len() + LIST_BYTES) as u64).sum()
         };
         let state: u64 = self.kept.iter().map(of_state).sum();
         let bytes_max = 2 * state + (SHEET_BYTES * files.len()) as u64;
@@ -217,8 +216,7 @@ impl Expected {
         let mut slots = Vec::new();
         for checkpoint in &found.checkpoints {
             let slot = checkpoint.slot;
-            let chunks =
-                checkpoint.read(disk, |_, bytes| bytes.to_vec()).map_err(|damage| damage.to_string())?;
+            let chunks = checkpoint.read(disk, <[u8]>::to_vec).map_err(|damage| damage.to_string())?;
             if slots.is_empty() && chunks != found.chunks {
                 return Err(format!("the store opened with other chunks than those of slot {slot}"));
             }

@@ -11,12 +11,10 @@
 
 mod expected;
 
-use std::borrow::Cow;
-
 use smr_crypto::merkle;
 use smr_store::{
-    CheckpointWriter, ChunkName, Chunks, Disk as _, Fault, Found, OpenError, Store, StoreConfig, StoreError,
-    last_record, make_spare,
+    CheckpointWriter, Disk as _, Fault, Found, GivenChunk, Name, OpenError, Sections, Store, StoreConfig,
+    StoreError, last_record, make_spare,
 };
 
 use smr_sim::disk::SimDisk;
@@ -193,7 +191,8 @@ impl Run {
             spares_max: *rng.pick(&[0, 1, 2]),
             checkpoints_kept: CHECKPOINTS_KEPT,
             chunk_bytes_max: 1500,
-            chunks_max: CHUNKS_MAX,
+            sections_max: CHUNKS_MAX,
+            verified_bytes_max: u64::MAX,
             chunk_file_bytes: *rng.pick(&[1, 1000, 5000]),
             chunk_files_max: CHUNK_FILES_MAX,
             salt: 0,
@@ -396,7 +395,7 @@ impl Run {
         let header = self.record();
         self.change_state();
         self.expected.keeps(self.slot, &header, &self.state);
-        let mut state = Memory { chunks: named(&self.state), flipped: None };
+        let mut state = Memory(named(&self.state));
         if self.rng.chance(FLIPS_OF_1000) {
             state.flip(&mut self.rng);
         }
@@ -557,43 +556,39 @@ impl Run {
 }
 
 /// A state in memory, with the digests of its chunks.
-struct Memory<'a> {
-    chunks: Vec<(ChunkName, &'a [u8])>,
-    /// A chunk with a bit that flipped after its digest was computed.
-    flipped: Option<(usize, Vec<u8>)>,
-}
+struct Memory(Vec<Vec<(Name, Vec<u8>)>>);
 
-impl Memory<'_> {
+impl Memory {
+    /// Flips a bit of a chunk after its digest was computed.
     fn flip(&mut self, rng: &mut Rng) {
-        let all: Vec<usize> = (0..self.chunks.len()).filter(|at| !self.chunks[*at].1.is_empty()).collect();
+        let mut all = Vec::from_iter(self.0.iter_mut().flatten().filter(|(_, bytes)| !bytes.is_empty()));
         if !all.is_empty() {
-            let at = *rng.pick(&all);
-            let mut bytes = self.chunks[at].1.to_vec();
-            bytes[0] ^= 1;
-            self.flipped = Some((at, bytes));
+            let at = *rng.pick(&Vec::from_iter(0..all.len()));
+            all[at].1[0] ^= 1;
         }
     }
 }
 
-impl Chunks for Memory<'_> {
+impl Sections for Memory {
     fn count(&self) -> usize {
-        self.chunks.len()
+        self.0.len()
     }
 
-    fn name(&self, index: usize) -> ChunkName {
-        self.chunks[index].0
+    fn name(&self, section: usize) -> Name {
+        self.0.name(section)
     }
 
-    fn bytes(&self, index: usize) -> Cow<'_, [u8]> {
-        let flipped = self.flipped.as_ref().filter(|(at, _)| *at == index);
-        flipped.map_or(self.chunks[index].1, |(_, bytes)| bytes).into()
+    fn chunks(&self, section: usize) -> Vec<GivenChunk<'_>> {
+        Sections::chunks(&self.0, section)
     }
 
-    fn is_sound(&self, index: usize, bytes: &[u8]) -> bool {
-        merkle::leaf(bytes).0 == self.name(index)
+    fn is_sound(&self, name: &Name, bytes: &[u8]) -> bool {
+        merkle::leaf(bytes).0 == *name
     }
 }
 
-fn named(state: &[Vec<u8>]) -> Vec<(ChunkName, &[u8])> {
-    state.iter().map(|chunk| (merkle::leaf(chunk).0, chunk.as_slice())).collect()
+/// One chunk in three begins a section, so that an insertion leaves the other sections as they are.
+fn named(state: &[Vec<u8>]) -> Vec<Vec<(Name, Vec<u8>)>> {
+    let chunks = Vec::from_iter(state.iter().map(|chunk| (merkle::leaf(chunk).0, chunk.clone())));
+    chunks.chunk_by(|_, (next, _)| !next[0].is_multiple_of(3)).map(<[_]>::to_vec).collect()
 }
