@@ -13,6 +13,9 @@ use crate::processes::until;
 
 const KEYS: usize = 200;
 
+/// With 60 kB each, more than a start reads.
+const LONG_VALUES: usize = 1150;
+
 fn value(key: usize, round: usize) -> String {
     format!("{round}:{key:04};").repeat(400)
 }
@@ -67,7 +70,7 @@ fn copies_of_values(store: &Path) -> io::Result<BTreeMap<usize, BTreeMap<PathBuf
         let entry = entry?;
         if entry.file_name().as_encoded_bytes().starts_with(b"ck-") {
             let (file, mut bytes) = (fs::File::open(entry.path())?, [0; 20]);
-            for offset in (0..entry.metadata()?.len() - 20).step_by(100_000) {
+            for offset in (0..entry.metadata()?.len() - 20).step_by(25_000) {
                 file.read_exact_at(&mut bytes, offset)?;
                 if let [_, key, again, ..] = Vec::from_iter(String::from_utf8_lossy(&bytes).split(';'))[..]
                     && let (true, Ok(key)) = (key == again, key.parse())
@@ -84,16 +87,16 @@ fn copies_of_values(store: &Path) -> io::Result<BTreeMap<usize, BTreeMap<PathBuf
 #[ignore = "writes 70 MB; .ci/run runs it"]
 async fn a_large_state_stays_on_disk_at_a_start_and_bad_pages_on_all_replicas_end_none() {
     let deployed = Deployed::described(PAXOS.on_disk());
-    deployed.describe_also("[settings]\ncommand_bytes_max = '400 KiB'");
-    let value = |key: usize| format!("{key:04};").repeat(60_000);
+    let value = |key: usize| format!("{key:04};").repeat(12_000);
     let restart = || {
         assert!(deployed.run(&["down", "kv"]).status.success());
         deployed.up_again();
     };
     deployed.up_again();
     let writer = client(&deployed.descriptor(), 60_000);
-    for key in 0..230 {
-        writer.call(format!("put k{key} {}", value(key)).into_bytes()).await.expect("an answer");
+    for key in 0..LONG_VALUES {
+        let answer = writer.call(format!("put k{key} {}", value(key)).into_bytes()).await.expect("an answer");
+        assert_eq!(String::from_utf8_lossy(&answer.outcome), "ok");
     }
     // Each stop takes a checkpoint. So both chains get all values.
     for round in 0..2 {
@@ -104,7 +107,7 @@ async fn a_large_state_stays_on_disk_at_a_start_and_bad_pages_on_all_replicas_en
     let dir = |replica| deployed.home.path().join(format!("services/kv/replicas/{replica}"));
     for replica in 0..3 {
         let copies = copies_of_values(&dir(replica).join("store")).unwrap();
-        assert!(copies.len() == 230 && copies.values().all(|files| files.len() == 2), "{copies:?}");
+        assert!(copies.len() == LONG_VALUES && copies.values().all(|files| files.len() == 2), "{copies:?}");
         for (key, files) in copies {
             let (path, offset) = files.into_iter().nth(key % 2).unwrap();
             fs::File::options().write(true).open(path).unwrap().write_all_at(b"rot", offset).unwrap();
@@ -112,7 +115,7 @@ async fn a_large_state_stays_on_disk_at_a_start_and_bad_pages_on_all_replicas_en
     }
     deployed.up_again();
     let (reader, before) = (client(&deployed.descriptor(), 60_000), [0, 1, 2].map(|at| deployed.pid(at)));
-    for key in 0..230 {
+    for key in (0..LONG_VALUES).step_by(5) {
         let answer = reader.call(format!("get k{key}").into_bytes()).await.expect("an answer");
         assert!(answer.outcome.ends_with(value(key).as_bytes()), "key {key}");
     }

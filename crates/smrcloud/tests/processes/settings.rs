@@ -118,7 +118,7 @@ async fn a_state_beyond_its_limit_takes_writes_again_after_a_delete() {
     let said = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
     assert!(refused.status.code() == Some(1) && said.contains("state_full"), "{said}");
     let advice = deployed.status()["group"]["advice"].to_string();
-    assert!(advice.contains("The state exceeds `state_bytes_max`"), "{advice}");
+    assert!(advice.contains("The state exceeds its limit"), "{advice}");
     assert!(deployed.status()["group"]["summary"].to_string().contains("the state is full"));
     assert!(call("get large").status.success() && call("delete large").status.success());
     until("it takes writes", || call("put small x").status.success()).await;
