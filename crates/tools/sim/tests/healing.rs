@@ -146,7 +146,7 @@ fn false_alarms_change_no_reply_and_bring_few_checkpoints() {
 /// Only some bits make a page unreadable, so this tries many.
 #[test]
 fn a_replica_fetches_the_confirmed_state_if_a_flipped_bit_keeps_it_from_returning_to_its_own() {
-    let is_refused = |line: &String| line.contains("is silent") && line.contains("panicked at it");
+    let is_refused = |line: &String| line.contains("is silent") && line.contains("is no longer a page");
     assert!((1..=100).any(|seed| flip_before_an_abort(seed).lines().iter().any(is_refused)));
 }
 

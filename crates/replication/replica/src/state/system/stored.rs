@@ -39,8 +39,9 @@ impl SystemState {
         let (configurations, programs, resharing, rights, erasure) = read(bytes)?;
         let (commands, timers, confirmation, adoption) = read(bytes)?;
         let (staging, web, purging, reply_keys) = read(bytes)?;
-        let disks = if bytes.is_empty() { Disks::default() } else { read(bytes)? };
-        if !bytes.is_empty() {
+        let has_disks = !bytes.is_empty();
+        let disks = if has_disks { read(bytes)? } else { Disks::default() };
+        if !bytes.is_empty() || has_disks == disks.is_empty() {
             return Err(Unreadable::Foreign("it has more fields than its format".to_owned()));
         }
         let (sessions, idempotency, size) = Default::default();
