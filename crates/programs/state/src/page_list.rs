@@ -1,4 +1,4 @@
-//! The list of a [block](crate::block)'s pages in a file. It has all that is known of an evicted page.
+//! The list of a block's pages in a file. It has all that is known of an evicted page.
 
 use std::{fmt, io};
 
