@@ -2,7 +2,7 @@
 //! meanwhile, and a start would execute all of it again.
 //!
 //! ```text
-//!   bytes logged since the write began, in intervals:   up to 1/2    1          3/2         2
+//!   bytes logged since the write began, in intervals:   up to 1/2    3/4        1           5/4
 //!   bytes of requests a second:                         any          4 MiB      256 KiB     16 KiB
 //! ```
 //!
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 /// A shorter interval between checkpoints counts as this one.
 const INTERVAL_BYTES_MIN: u64 = 32 << 20;
 
-/// At half an interval. It halves with each further eighth.
+/// At half an interval. It halves with each further sixteenth.
 const FIRST_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
 
-/// Longest wait of one request. Its client would take a longer one for a failure.
-const WAIT_MAX: Duration = Duration::from_millis(300);
+/// Longest wait of one request. A shorter one lets many connections exceed the rate.
+const WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace(Mutex<Option<Lag>>);
@@ -52,7 +52,7 @@ impl Pace {
         let lag = lag.as_mut()?;
         let excess = lag.logged_bytes.checked_sub(lag.interval_bytes / 2)?;
         let rate =
-            FIRST_BYTES_PER_SECOND / (8.0 * excess as f64 / lag.interval_bytes as f64).exp2().min(1e12);
+            FIRST_BYTES_PER_SECOND / (16.0 * excess as f64 / lag.interval_bytes as f64).exp2().min(1e12);
         let (now, cost) = (now(), Duration::from_secs_f64((bytes as f64 / rate).min(WAIT_MAX.as_secs_f64())));
         let turn = lag.free_at.unwrap_or(now).clamp(now, now + WAIT_MAX);
         lag.free_at = Some(turn + cost);
@@ -77,10 +77,10 @@ mod tests {
         pace.begin(1);
         pace.note_logged(15 << 20);
         assert_eq!(waits_ms(), [0; 4]);
-        pace.note_logged(17 << 20);
-        assert_eq!(waits_ms(), [0, 125, 250, 300]);
+        pace.note_logged(9 << 20);
+        assert_eq!(waits_ms(), [0, 125, 250, 375]);
         pace.note_logged(usize::MAX / 2);
-        assert_eq!(waits_ms(), [300; 4]);
+        assert_eq!(waits_ms(), [500, 2000, 2000, 2000]);
         pace.end();
         assert_eq!(waits_ms(), [0; 4]);
     }
